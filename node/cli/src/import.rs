@@ -1,6 +1,7 @@
 //! `kvs import`.
 
 mod batches;
+pub(crate) mod boundary;
 mod files;
 pub mod folder;
 mod journal;

@@ -23,6 +23,9 @@ use crate::{InvalidSchema, MAX_BYTES, Schema, document};
 /// Leaves room for the comments and the indentation that a bundle does not have.
 const MAX_FILE_BYTES: u64 = 4 << 20;
 
+/// Decides whether a file may be read.
+type Admit<'a> = &'a dyn Fn(&Path) -> io::Result<()>;
+
 #[derive(Debug, Error)]
 pub enum BundleError {
     #[error("cannot read {}: {error}", .file.display())]
@@ -45,27 +48,35 @@ pub enum BundleError {
 /// The result depends only on the names and contents of the files, not on their folder. JSON that needs no other file
 /// stays as it is, and can still be invalid.
 pub fn bundle(file: &Path) -> Result<Box<RawValue>, BundleError> {
-    Ok(bundle_with_files(file)?.0)
+    Ok(bundle_with_files(file, &|_| Ok(()))?.0)
 }
 
-/// As [`bundle`], with the paths of all files that were read.
-pub fn bundle_with_files(file: &Path) -> Result<(Box<RawValue>, Vec<PathBuf>), BundleError> {
-    let text = text::read(file).map_err(|error| BundleError::Read { file: file.into(), error })?;
-    embed(file, &text)
+/// As [`bundle`], but reads only the files that `admit` accepts, and also returns their paths.
+pub fn bundle_with_files(
+    file: &Path,
+    admit: Admit<'_>,
+) -> Result<(Box<RawValue>, Vec<PathBuf>), BundleError> {
+    let text = admit(file).and_then(|()| text::read(file));
+    let text = text.map_err(|error| BundleError::Read { file: file.into(), error })?;
+    embed(file, &text, admit)
 }
 
 /// As [`bundle`], for a file that has been read.
 pub fn bundle_text(file: &Path, text: &str) -> Result<Box<RawValue>, BundleError> {
-    Ok(embed(file, text)?.0)
+    Ok(embed(file, text, &|_| Ok(()))?.0)
 }
 
-fn embed(file: &Path, text: &str) -> Result<(Box<RawValue>, Vec<PathBuf>), BundleError> {
+fn embed(
+    file: &Path,
+    text: &str,
+    admit: Admit<'_>,
+) -> Result<(Box<RawValue>, Vec<PathBuf>), BundleError> {
     let json = to_json(file, text)?;
     if !matches!(Schema::compile(json.get().as_bytes()), Err(InvalidSchema::Reference(_))) {
         return Ok((json, vec![file.to_owned()]));
     }
     let invalid = |error| BundleError::Invalid { file: file.into(), error };
-    let mut files = Files::default();
+    let mut files = Files { admit, found: Vec::new(), bytes: 0 };
     files.add(file, &json)?;
     let mut schemas = Vec::new();
     while let Some(schema) = files.link(schemas.len())? {
@@ -92,8 +103,8 @@ fn to_json(file: &Path, text: &str) -> Result<Box<RawValue>, BundleError> {
 }
 
 /// The files in the order in which they were found. The first is the root.
-#[derive(Default)]
-struct Files {
+struct Files<'a> {
+    admit: Admit<'a>,
     found: Vec<File>,
     bytes: usize,
 }
@@ -107,7 +118,7 @@ struct File {
     schema: Map<String, Value>,
 }
 
-impl Files {
+impl Files<'_> {
     fn root_draft(&self) -> Draft {
         self.found.first().map_or(Draft::Draft202012, |root| root.draft)
     }
@@ -159,6 +170,7 @@ impl Files {
         if let Some(file) = self.found.iter().find(|file| file.canonical == canonical) {
             return Ok(file.id.clone());
         }
+        (self.admit)(&path).map_err(failed)?;
         let json = to_json(&path, &read_small(&path).map_err(failed)?)?;
         self.add(&path, &json)
     }

@@ -1,6 +1,7 @@
 //! Reads a folder, with its manifest and schemas, into the target of a rollout.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -14,6 +15,7 @@ use super::git::{self, Git};
 use super::manifest::{self, Manifest, StageEntry};
 use super::target::{FileValue, Stage, Target, below, parse_prefix};
 use super::{checkout, unmatched};
+use crate::import::boundary::Boundary;
 use crate::import::folder::{self, Limits, ReadOptions, Request};
 use crate::{Failure, output};
 
@@ -127,10 +129,17 @@ struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     fn new(root: &'a Path, manifest: &'a Manifest, options: ReadOptions) -> Result<Self, Failure> {
+        let admit = |path: &Path| -> io::Result<()> {
+            if options.follow_links { Ok(()) } else { Boundary::around(root)?.check(path) }
+        };
+        for layer in manifest.stages.iter().flat_map(|stage| &stage.from) {
+            let path = path_of(root, layer);
+            admit(&path).map_err(|error| Failure::new(format!("{}: {error}", path.display())))?;
+        }
         let (mut schemas, mut excluded) = (BTreeMap::new(), vec![root.join(manifest::NAME)]);
         for (pattern, file) in &manifest.schemas {
             let file = root.join(file);
-            let (schema, files) = kvs_schema::bundle_with_files(&file)
+            let (schema, files) = kvs_schema::bundle_with_files(&file, &admit)
                 .map_err(|error| Failure::new(error.to_string()))?;
             Schema::compile(schema.get().as_bytes())
                 .map_err(|error| Failure::new(format!("{}: {error}", file.display())))?;

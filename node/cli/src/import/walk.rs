@@ -9,6 +9,7 @@ use kvs_formats::export::VERBATIM_LIST;
 use kvs_formats::import::Step;
 use kvs_system::text::escaped;
 
+use super::boundary::Boundary;
 use super::reading::Reading;
 
 /// The most links to folders. Folders that each have two links to the next one would otherwise take forever.
@@ -32,11 +33,10 @@ pub(super) fn list(
     excluded: &[PathBuf],
 ) -> io::Result<Vec<Listed>> {
     let root = root.canonicalize()?;
-    let repository = root.ancestors().find(|folder| folder.join(".git").exists());
     let mut walk = Walk {
         reading,
         excluded,
-        boundary: repository.unwrap_or(&root).to_owned(),
+        boundary: Boundary::around(&root)?,
         open: Vec::new(),
         listed: Vec::new(),
         entries: 0,
@@ -54,8 +54,7 @@ pub(super) fn list(
 struct Walk<'a> {
     reading: &'a Reading,
     excluded: &'a [PathBuf],
-    /// Links may lead anywhere in here. A link in a pull request must not copy other files of the machine into the store.
-    boundary: PathBuf,
+    boundary: Boundary,
     /// The folders that are being listed, without symbolic links.
     open: Vec<PathBuf>,
     listed: Vec<Listed>,
@@ -150,9 +149,7 @@ impl Walk<'_> {
 
     /// An import reads links to outside files but not to outside folders, as earlier releases did.
     fn admits_link(&mut self, name: &str, target: &Path, is_folder: bool) -> bool {
-        let is_git = |part: std::path::Component<'_>| part.as_os_str() == ".git";
-        let below = target.strip_prefix(&self.boundary);
-        if self.reading.follows_links || below.is_ok_and(|below| !below.components().any(is_git)) {
+        if self.reading.follows_links || self.boundary.contains(target) {
             return true;
         }
         let is_admitted = !is_folder && !self.reading.is_strict();

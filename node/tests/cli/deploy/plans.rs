@@ -326,3 +326,21 @@ fn a_comparison_names_the_side_that_is_missing() {
         prints(&shop.kvs(&format!("diff {sides}")).code(1), ["shop/mian"]);
     }
 }
+
+#[test]
+fn a_manifest_leads_to_no_file_outside_the_folder() {
+    let shop = Shop::new();
+    shop.machine.file("private/login.json", r#"{"title": "hunter2"}"#);
+    shop.write([("base/cart", "1"), ("refers.json", r#"{"$ref": "../private/login.json"}"#)]);
+    std::os::unix::fs::symlink("../private", shop.machine.path("config/link")).unwrap();
+    for manifest in [
+        "stages: [{prefix: shop, from: [link]}]",
+        "stages: [{prefix: shop, from: [link/login.json]}]",
+        "stages: [{prefix: shop, from: [base]}]\nschemas: {cart: link/login.json}",
+        "stages: [{prefix: shop, from: [base]}]\nschemas: {cart: refers.json}",
+    ] {
+        shop.write([("kvs-apply.yaml", manifest)]);
+        prints(&shop.kvs("plan config").code(1), ["outside the folder", "--follow-links"]);
+        shop.run("plan config --follow-links");
+    }
+}
