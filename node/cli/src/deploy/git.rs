@@ -74,6 +74,15 @@ impl Git {
         Some(first_line(&output.stdout).chars().take(MAX_SUBJECT).collect())
     }
 
+    /// Whether `commit` follows the deployed one, and a commit after that one has changed the folder.
+    pub(super) fn has_changes_between(&self, deployed: &str, commit: &str) -> bool {
+        let Self::WorkTree { folder, .. } = self else { return false };
+        let (old, new) = (without_mark(deployed), without_mark(commit));
+        let arguments = ["rev-list", "-1", "--full-history", &format!("{old}..{new}"), "--", "."];
+        is_ancestor(folder, old, new)
+            && run(folder, arguments).is_some_and(|output| !output.stdout.is_empty())
+    }
+
     pub(super) fn order(&self, prefix: &str, deployed: &str, commit: Option<&str>) -> Order {
         let (old, new) = (without_mark(deployed), commit.map(without_mark));
         let has = format!("{prefix} was last applied from the commit {}", short(old));
@@ -91,20 +100,21 @@ impl Git {
     }
 }
 
-fn order_in(folder: &Path, has: &str, old: &str, new: &str) -> Order {
-    let git = |arguments: &[&str]| run(folder, arguments).filter(|output| output.status.success());
+fn is_ancestor(folder: &Path, one: &str, other: &str) -> bool {
     // The deployed commit is a text from the node, which must not become an option.
-    let is_ancestor = |one, other| {
-        is_hash(one)
-            && is_hash(other)
-            && git(&["merge-base", "--is-ancestor", one, other]).is_some()
-    };
-    if is_ancestor(old, new) {
+    is_hash(one)
+        && is_hash(other)
+        && run(folder, ["merge-base", "--is-ancestor", one, other])
+            .is_some_and(|output| output.status.success())
+}
+
+fn order_in(folder: &Path, has: &str, old: &str, new: &str) -> Order {
+    if is_ancestor(folder, old, new) {
         return Order::Follows;
     }
-    let shallow = git(&["rev-parse", "--is-shallow-repository"]);
+    let shallow = run(folder, ["rev-parse", "--is-shallow-repository"]);
     let ours = short(new);
-    Order::Refused(if is_ancestor(new, old) {
+    Order::Refused(if is_ancestor(folder, new, old) {
         format!("{has}, which is newer than {ours}; apply the latest commit, or add {FLAG}")
     } else if shallow.is_some_and(|output| first_line(&output.stdout) == "true") {
         format!(

@@ -8,6 +8,7 @@ use kvs_system::time::{Clock as _, SystemClock};
 use kvs_types::Right;
 
 use super::check::Check;
+use super::delivery::unreachable_sites;
 use super::git::{self, Git, Order};
 use super::plan::{ANNOUNCEMENT_MESSAGE, BARRIER_MESSAGE, Plan, guarding};
 use super::refusals::{self, Allowed};
@@ -85,10 +86,16 @@ impl<'a> Review<'a> {
     pub(super) async fn approve(&self, plans: &[Plan<'_>], check: Option<&Check>) -> CommandResult {
         let mut reasons = Vec::from_iter(check.and_then(|check| self.of_check(plans, check)));
         let resumes = plans.iter().any(|plan| plan.unchecked().is_some());
+        // An earlier run of the same job has changed the other stages itself.
+        let is_pending = |plan: &Plan<'_>| !(plan.is_empty() || resumes && plan.is_written());
         for (at, plan) in plans.iter().enumerate() {
             note_unchecked(plan, self.message.is_some() && check.is_none());
-            // An earlier run of the same job has changed such a stage itself.
-            if !(plan.is_empty() || resumes && plan.is_written()) {
+            let is_concerned = match self.origin {
+                // A newer commit is recorded only in the stages that it has changed.
+                Origin::Files(_) => plans.iter().any(is_pending),
+                Origin::PlanFile(_) => is_pending(plan),
+            };
+            if is_concerned {
                 reasons.extend(self.of_origin(at, plan).await?);
             }
             reasons.extend(self.of_stage(plan).await?);
@@ -130,6 +137,30 @@ impl<'a> Review<'a> {
                 Ok(None)
             }
         }
+    }
+
+    /// Whether the commit changes nothing, but follows others that have changed the files. It is then usually a revert, and
+    /// has to be recorded so that the job of the reverted commit is refused. Commits of other folders need no record.
+    pub(super) async fn skips_commits(&self, plans: &[Plan<'_>]) -> Result<bool, Failure> {
+        let (Origin::Files(git), Some(commit)) = (self.origin, &self.target.commit) else {
+            return Ok(false);
+        };
+        for plan in plans {
+            // The record must not overtake a check, a wait for modes, or a deployment at another site.
+            let is_at_rest = plan.is_empty()
+                && plan.unchecked().is_none()
+                && plan
+                    .stopped_at(ANNOUNCEMENT_MESSAGE)
+                    .or(plan.stopped_at(BARRIER_MESSAGE))
+                    .is_none()
+                && (self.allowed.unreachable_sites
+                    || unreachable_sites(&plan.state.nodes).is_none());
+            let deployed = if is_at_rest { self.commit_to_follow(plan).await? } else { None };
+            if !deployed.is_some_and(|deployed| git.has_changes_between(&deployed, commit)) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// The commit that was applied last and not undone. A rollback does not make the commits before that one new again.

@@ -36,6 +36,20 @@ impl Writer<'_> {
         written
     }
 
+    /// Records a commit that changes nothing. One stage is enough, since an apply compares its commit with those of all.
+    pub(super) async fn record_commit(
+        &self,
+        plans: &[Plan<'_>],
+        message: &str,
+        commit: Option<&str>,
+    ) -> CommandResult {
+        let Some(plan) = plans.first() else { return Ok(()) };
+        let deployment =
+            self.write_empty(plan, plan.state.current.as_ref(), message, commit).await?;
+        self.report(plan.prefix(), &Event::written(&deployment));
+        Ok(())
+    }
+
     /// Does all that precedes the schemas and values. Returns the id of the deployment that is current then.
     async fn prepare(
         &self,
@@ -50,18 +64,21 @@ impl Writer<'_> {
                 "the prefix has changed since the plan was made; run the command again",
             ));
         }
+        let commit = now.current.as_ref().and_then(|current| current.commit.as_deref());
         let narrows = plan.modes.iter().any(|change| change.narrowed().is_some());
         let announcement = match plan.stopped_at(ANNOUNCEMENT_MESSAGE).cloned() {
-            None if narrows && now.nodes.len() > 1 => {
-                Some(self.write_empty(plan, now.current.as_ref(), ANNOUNCEMENT_MESSAGE).await?)
-            }
+            None if narrows && now.nodes.len() > 1 => Some(
+                self.write_empty(plan, now.current.as_ref(), ANNOUNCEMENT_MESSAGE, commit).await?,
+            ),
             earlier => earlier,
         };
         self.protect(plan).await?;
         // A node that repairs its data may get a secret before the mode that hides it. Its receipt for a later deployment
         // proves that it has the mode.
         let barrier = match &announcement {
-            Some(_) => Some(self.write_empty(plan, announcement.as_ref(), BARRIER_MESSAGE).await?),
+            Some(_) => {
+                Some(self.write_empty(plan, announcement.as_ref(), BARRIER_MESSAGE, commit).await?)
+            }
             None => plan.stopped_at(BARRIER_MESSAGE).cloned(),
         };
         if let Some(barrier) = &barrier {
@@ -75,12 +92,13 @@ impl Writer<'_> {
         plan: &Plan<'_>,
         current: Option<&Deployment>,
         message: &str,
+        commit: Option<&str>,
     ) -> Result<Deployment, Failure> {
         let request = DeploymentRequest {
             id: new_id('d'),
             previous: current.map(|current| current.id.clone()),
             message: message.to_owned(),
-            commit: current.and_then(|current| current.commit.clone()),
+            commit: commit.map(str::to_owned),
             ..DeploymentRequest::default()
         };
         // It has no values, so these are unchanged whatever its outcome is.

@@ -53,6 +53,41 @@ fn an_older_job_that_finishes_last_is_refused() {
 }
 
 #[test]
+fn a_job_is_refused_after_that_of_its_revert_which_had_nothing_to_change() {
+    let shop = repository();
+    let first = shop.commit("1");
+    shop.apply("").success();
+    shop.git("commit --allow-empty -m Elsewhere");
+    shop.apply("").success();
+    let [bad, revert] = ["2", "1"].map(|tax| shop.commit(tax));
+    shop.run("apply config --under shop");
+    assert_eq!(shop.listed("shop", "commit"), [first.as_str()]);
+    for _ in 0..2 {
+        prints(&shop.apply("").success(), ["No changes."]);
+    }
+    assert_eq!(shop.listed("shop", "commit"), [revert, first]);
+    shop.git(&format!("checkout {bad}"));
+    prints(&shop.apply("").code(1), ["which is newer"]);
+    assert_eq!(shop.get("shop/tax"), "1");
+}
+
+#[test]
+fn a_newer_commit_in_one_stage_refuses_a_job_that_changes_only_another() {
+    let shop = repository();
+    let manifest = "stages: [{prefix: a, from: [fee]}, {prefix: b, from: [tax]}]";
+    shop.write([("kvs-apply.yaml", manifest), ("fee", "1")]);
+    shop.git("add .");
+    shop.commit("1");
+    shop.run("apply config --yes");
+    shop.write([("fee", "2")]);
+    shop.git("add .");
+    let [bad, _revert] = ["2", "1"].map(|tax| shop.commit(tax));
+    shop.run("apply config --yes");
+    shop.git(&format!("checkout {bad}"));
+    prints(&shop.kvs("apply config --yes").code(1), ["which is newer"]);
+}
+
+#[test]
 fn files_that_differ_from_their_commit_are_marked() {
     let shop = repository();
     let commit = shop.commit("1");
