@@ -21,7 +21,7 @@ use kvs_system::text::{escaped, readable};
 
 use self::document::{Document, Syntax};
 use self::variables::Variables;
-use crate::import::quoted;
+use crate::import::{Content, quoted};
 
 /// The file with the value of a key that has keys below it, and so is a folder. No key has this name.
 pub const OWN_VALUE: &str = "_";
@@ -30,9 +30,14 @@ pub const OWN_VALUE: &str = "_";
 /// writes it for values that do not fit their names, such as text in the key `notes.json`.
 pub const VERBATIM_LIST: &str = ".kvs-verbatim";
 
-/// Whether an import would refuse or change the file of a key, unless the key is in [`VERBATIM_LIST`].
+/// How many times its own size the aliases of a value may add while it is checked. Any reader can ask a node for an export.
+const MAX_GROWTH: usize = 16;
+
+/// Whether an import might refuse or change the file of a key, unless the key is in [`VERBATIM_LIST`].
 pub fn needs_verbatim(name: &str, bytes: &[u8]) -> bool {
-    !crate::import::Content::of_file(name, bytes).is_ok_and(|content| content.as_bytes() == bytes)
+    let content =
+        Content::of_file_within(name, bytes, Some(bytes.len().saturating_mul(MAX_GROWTH)));
+    !content.is_ok_and(|content| content.as_bytes() == bytes)
 }
 
 /// Formats in which all keys are one text.

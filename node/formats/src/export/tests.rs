@@ -187,3 +187,10 @@ fn an_archive_has_a_file_for_each_key() {
     }
     assert_eq!(files, ["_ 0", "a 1", "a-b 2", "c/_ 3", "c/ü/d 4"]);
 }
+
+#[test]
+fn aliases_that_multiply_a_value_are_not_expanded_for_an_export() {
+    let yaml = |aliases| format!("a: &a {}\nb: [{}]\n", "x".repeat(1_000), "*a,".repeat(aliases));
+    assert!(!needs_verbatim("a.yaml", yaml(10).as_bytes()));
+    assert!(needs_verbatim("a.yaml", yaml(100).as_bytes()));
+}

@@ -58,10 +58,10 @@ impl Syntax {
     }
 
     /// Unlike [`Self::to_json`], this accepts YAML with tags and with any number of documents.
-    fn check(self, text: &str) -> Result<(), String> {
+    fn check(self, text: &str, max_expansion: Option<usize>) -> Result<(), String> {
         match self {
             Self::Json => document::json(text).map(drop),
-            Self::Yaml => yaml::read(text, yaml::Rules::Stored, None).map(drop),
+            Self::Yaml => yaml::read(text, yaml::Rules::Stored, max_expansion).map(drop),
             Self::Toml => document::toml(text).map(drop),
         }
     }
@@ -71,6 +71,15 @@ impl Content {
     /// The value of a file in a folder. It has the bytes of the file without a byte-order mark, except that JSON, YAML and
     /// TOML are converted to UTF-8. The error names the line.
     pub fn of_file(name: &str, bytes: &[u8]) -> Result<Self, String> {
+        Self::of_file_within(name, bytes, None)
+    }
+
+    /// As [`Self::of_file`], but the aliases of YAML may add only `max_expansion` bytes.
+    pub(crate) fn of_file_within(
+        name: &str,
+        bytes: &[u8],
+        max_expansion: Option<usize>,
+    ) -> Result<Self, String> {
         let Some(syntax) = Syntax::of_name(name) else {
             let bytes = bytes.strip_prefix(BYTE_ORDER_MARK).unwrap_or(bytes);
             check_checkout(&String::from_utf8_lossy(bytes))?;
@@ -82,7 +91,7 @@ impl Content {
         let text = TextReader::new(bytes).and_then(TextReader::read_to_text);
         let text = text.map_err(|error| error.to_string())?;
         check_checkout(&text)?;
-        syntax.check(&text)?;
+        syntax.check(&text, max_expansion)?;
         Ok(match (syntax, Self::untyped(text)) {
             (Syntax::Json, Self::Text(text)) => Self::SpacedJson(text),
             (_, Self::Text(text)) => Self::Document(syntax, text),
