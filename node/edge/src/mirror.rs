@@ -44,6 +44,7 @@ pub use self::host::{Fault, Host, Incoming, Local, LocalChanges, State};
 pub use self::prefixes::FoundCopies;
 use self::pushes::Downtime;
 use self::report::Reported;
+pub use self::settle::PATIENCE;
 use self::settle::{Held, PARTIAL};
 use crate::message::{Changes, Follow, Request, Response};
 use crate::status::{Direction, REPORT_INTERVAL, RefusedKey};

@@ -18,7 +18,7 @@ use crate::status::{CopyState, Direction};
 /// Twice the size of the largest deployment.
 const MAX_HELD_BYTES: usize = 8 << 20;
 /// How long changes wait while nothing brings a whole state closer.
-const PATIENCE: Duration = Duration::from_secs(10);
+pub const PATIENCE: Duration = Duration::from_secs(10);
 
 pub(super) const PARTIAL: &str = "the pulled keys may show only a part of a deployment until the edge has caught up with the hub";
 const TOO_MUCH: &str = "more than 8 MiB of them were waiting";
@@ -127,6 +127,8 @@ impl<H: Host> Mirror<H> {
         self.held = Held::default();
         if std::mem::take(&mut self.state.is_partial) {
             self.confirm_again();
+            // Readers of the edge go by the saved state.
+            self.save().await?;
         }
         self.end_comparisons().await.map(|()| true)
     }

@@ -156,6 +156,28 @@ fn a_broken_repair_holds_changes_back_for_ten_seconds_and_then_warns() {
 }
 
 #[test]
+fn the_end_of_a_warning_is_saved_while_another_problem_is_shown() {
+    let mut simulation = deployed(6);
+    let mut world = simulation.world();
+    world.forbidden = Some(PUSHED[0]);
+    world.change(&format!("{}/stock", PUSHED[0]), true);
+    let second = world.hub.nodes[0].clone();
+    world.hub.nodes.push(second);
+    world.deploy(1, vec![(key(0), Some(Bytes::new()))]);
+    world.hub.repair_partly(1, 0, |_| true);
+    let origin = world.hub.nodes.remove(1);
+    drop(world);
+    run(&mut simulation, 1_000, 100);
+    let mut world = simulation.world();
+    assert!(world.edges[0].saved.0.is_partial);
+    world.hub.nodes.push(origin);
+    world.hub.replicate(1, 0);
+    drop(world);
+    run(&mut simulation, 30, 100);
+    assert!(!simulation.world().edges[0].saved.0.is_partial);
+}
+
+#[test]
 fn an_edge_holds_eight_mebibytes_and_no_more() {
     for (bytes, is_too_much) in [(MIB - 200, false), (MIB, true)] {
         let mut simulation = deployed(8);

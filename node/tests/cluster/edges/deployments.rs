@@ -107,6 +107,22 @@ async fn an_edge_that_is_far_behind_warns_and_marks_nothing_as_whole_until_it_ha
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_held_change_does_not_wait_a_round_trip_for_each_page_of_other_keys() {
+    let mut hub = Hub::start("limits: {scan_keys: 100}\n").await;
+    let far = Line { round_trip: Duration::from_millis(500), ..Line::default() };
+    hub.proxy = Proxy::start(vec![hub.home.address()], far).unwrap();
+    let (_home, edge) = hub.shop("").await;
+    hub.proxy.cut();
+    hub.put("catalog/a", "2").await;
+    for batch in 0..15 {
+        let other = |at| BatchItem::put(format!("other/{batch}/{at}"), json("1"));
+        hub.root.batch((0..1_000).map(other).collect()).await.unwrap();
+    }
+    hub.proxy.repair();
+    edge.wait_for_value("catalog/a", "2").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_edge_with_a_full_disk_stays_whole_and_claims_no_write() {
     let hub = Hub::start("").await;
     deploy(&hub.root, "d-1", vec![put("a", "1"), put("b", "1")]).await;

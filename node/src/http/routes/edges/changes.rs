@@ -22,6 +22,9 @@ const BOUNDS: Bounds = Bounds { items: MAX_KEYS, bytes: ANSWER_BYTES };
 const CUT_OFF_CHECK: Duration = Duration::from_secs(5);
 /// How often an edge of an edge asks whether the upper one has whole deployments again.
 const HOLDING_CHECK: Duration = Duration::from_secs(1);
+/// How long an answer to an edge that holds changes back may pass the writes of other prefixes. With a round trip for each
+/// page, a distant edge would never get to the end of a busy log.
+const PASSING_TIME: Duration = Duration::from_secs(1);
 
 pub(super) async fn answer(mut call: Call, mut follow: Follow) -> HandlerResult {
     let (node, mut watcher) = (call.node.clone(), watch(&call, &follow)?);
@@ -36,7 +39,8 @@ pub(super) async fn answer(mut call: Call, mut follow: Follow) -> HandlerResult 
     if follow.wait && follow.stamp.is_none() {
         Box::pin(report::note_followed(&edge, &follow.prefixes)).await?;
     }
-    let (deadline, mut held) = (Instant::now() + Duration::from_secs(WAIT_SECONDS), Duration::ZERO);
+    let start = Instant::now();
+    let (deadline, mut held) = (start + Duration::from_secs(WAIT_SECONDS), Duration::ZERO);
     loop {
         let announcement = announcer.news();
         if announcement.is_some() {
@@ -54,7 +58,8 @@ pub(super) async fn answer(mut call: Call, mut follow: Follow) -> HandlerResult 
             changes.metadata.clone_from(&follow.prefixes);
         }
         let now = Instant::now();
-        if !follow.wait
+        let is_passing = follow.is_holding && changes.more && now < start + PASSING_TIME;
+        if !(follow.wait || is_passing)
             || changes.is_cut_off != follow.was_cut_off
             || !changes.is_empty()
             || follow.is_holding && is_whole
