@@ -60,6 +60,8 @@ pub struct Content {
     is_read_unproven: bool,
     /// The same for the last changes.
     is_stream_unproven: bool,
+    /// See [`Self::limit_proof_wait`].
+    pub(crate) max_proof_wait: Option<Duration>,
 }
 
 /// The newest known state of a key.
@@ -137,6 +139,11 @@ impl Content {
     /// Whether the values have every atomic batch whole, unless a node has reported that it cannot prove that.
     pub const fn is_whole(&self) -> bool {
         !self.is_read_unproven && !self.is_stream_unproven
+    }
+
+    /// Shortens the 10 seconds for which a [`Listing`] waits until the node has proven that its batches are whole.
+    pub const fn limit_proof_wait(&mut self, limit: Option<Duration>) {
+        self.max_proof_wait = limit;
     }
 
     /// How long the values can be used without another read.

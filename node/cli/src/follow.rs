@@ -161,6 +161,9 @@ impl Follower {
 
     async fn read(&mut self) -> Result<(), ClientError> {
         let is_reported = !self.content.newer_than_node().is_empty();
+        // A node without a proof must cause a warning, and not a failed start.
+        let time_left = self.deadline.map(|deadline| deadline - Instant::now());
+        self.content.limit_proof_wait(time_left.map(|time| time / 2));
         Box::pin(self.subscription.follow.read_into(&mut self.content, now)).await?;
         // The scopes are checked after the read, so that they explain every key that it lacks.
         let needs_scopes = !(self.options.once && self.snapshot().is_filled());

@@ -97,13 +97,27 @@ async fn a_stream_with_half_of_a_batch_is_not_whole_until_the_rest_arrives() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_new_stream_does_not_wait_again_for_a_proof_that_is_overdue() {
+    let site = Site::new();
+    let homes = site.cluster::<2>("");
+    let second = node_with_half(&homes).await;
+    let warned_at = async || {
+        let mut stream = Stream::open(&second, "app", 5).await;
+        stream.until(r#"{"whole":false,"now":"#).await;
+        stream.until("}").await.parse::<u64>().unwrap()
+    };
+    let first = warned_at().await;
+    assert!(warned_at().await < first + 5_000);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn commands_warn_before_they_use_half_of_a_batch() {
     let site = Site::new();
     let homes = site.cluster::<2>("");
     let second = node_with_half(&homes).await;
     let user = User::of(&[&second]);
     let render = user.render_with(TEMPLATE, &[]);
-    let once = User::of(&[&second]).run(&["env", "app"]);
+    let once = User::of(&[&second]).run(&["env", "app", "--timeout", "9s"]);
     assert_eq!(String::from_utf8_lossy(&once.stdout), "A=2\nB=1\n");
     assert!(String::from_utf8_lossy(&once.stderr).contains(WARNING), "{once:?}");
     render.prints("2=1").await;

@@ -79,7 +79,11 @@ impl Copies {
         client: &Client,
         map: &KvsConfigMap,
     ) -> Result<Current, SyncError> {
-        let result = current(self.contents.entry(map.uid()).or_default(), client, map).await;
+        // Maps are read in turn, so their waits would add up, and hold back the changes of all.
+        let has_waited = self.is_unproven || !self.contents.values().all(Content::is_whole);
+        let content = self.contents.entry(map.uid()).or_default();
+        content.limit_proof_wait(has_waited.then_some(Duration::ZERO));
+        let result = current(content, client, map).await;
         // A prefix that is too large for an object must not fill the memory.
         if matches!(result, Err(SyncError::NotReady(_))) {
             self.contents.remove(&map.uid());
@@ -138,6 +142,7 @@ mod tests {
     use kvs_operator_core::config_map::MAX_SIZE;
     use serde_json::json;
     use uuid::Uuid;
+    use wiremock::{Mock, MockServer, ResponseTemplate, matchers::any};
 
     use super::*;
 
@@ -149,6 +154,22 @@ mod tests {
         let mut change = FullChange::from(change);
         change.value = Value::json(text).ok();
         FollowEvent::Settled { changes: vec![change], is_whole: true }
+    }
+
+    #[tokio::test]
+    async fn no_map_waits_for_a_proof_that_is_already_overdue() {
+        let node = MockServer::start().await;
+        let page = json!({ "items": [], "cursor": "c", "whole": false });
+        let response = ResponseTemplate::new(200).set_body_json(page);
+        Mock::given(any()).respond_with(response).mount(&node).await;
+        let client = Client::new(&node.uri(), None).unwrap();
+        let spec = serde_json::from_value(json!({ "cluster": "db", "prefix": "shop" })).unwrap();
+        let mut other = Content::default();
+        other.apply_settled(&[], false, 0);
+        let contents = [(Some("other".to_owned()), other)].into();
+        let mut copies = Copies { contents, ..Copies::default() };
+        assert!(!copies.current(&client, &KvsConfigMap::new("web", spec)).await.unwrap().is_whole);
+        assert_eq!(node.received_requests().await.unwrap().len(), 1);
     }
 
     #[tokio::test]

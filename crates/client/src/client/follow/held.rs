@@ -15,6 +15,8 @@ const CHANGE_BYTES: usize = 256;
 pub(super) struct Held {
     changes: Vec<FullChange>,
     bytes: usize,
+    /// Whether the last changes were returned as not whole.
+    has_warned: bool,
 }
 
 impl Held {
@@ -35,12 +37,14 @@ impl Held {
             Received::Event(
                 event @ (FollowEvent::Update(WatchUpdate::Reset(_)) | FollowEvent::StoreReplaced),
             ) => {
-                *self = Self::default();
+                *self = Self { has_warned: self.has_warned, ..Self::default() };
                 Some(event)
             }
             Received::Event(event) => Some(event),
             Received::Mark(Mark::Settled { is_whole }) => Some(self.release(is_whole)),
-            Received::Mark(Mark::EndOfRead { .. }) if !settles && !self.is_empty() => {
+            Received::Mark(Mark::EndOfRead { .. })
+                if !settles && (self.has_warned || !self.is_empty()) =>
+            {
                 Some(self.release(true))
             }
             Received::Mark(_) => None,
@@ -55,7 +59,9 @@ impl Held {
     }
 
     fn release(&mut self, is_whole: bool) -> FollowEvent {
-        FollowEvent::Settled { changes: std::mem::take(self).changes, is_whole }
+        let Self { changes, .. } = std::mem::take(self);
+        self.has_warned = !is_whole;
+        FollowEvent::Settled { changes, is_whole }
     }
 }
 
@@ -100,6 +106,12 @@ mod tests {
     #[test]
     fn the_changes_of_an_older_node_are_returned_after_each_read() {
         assert_eq!(released(false, [END_OF_READ, put(1), put(1), END_OF_READ]), [(2, true)]);
+    }
+
+    #[test]
+    fn a_warning_ends_at_an_older_node() {
+        let warning = Received::Mark(Mark::Settled { is_whole: false });
+        assert_eq!(released(false, [warning, END_OF_READ, END_OF_READ]), [(0, false), (0, true)]);
     }
 
     #[test]

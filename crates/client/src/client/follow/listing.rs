@@ -66,12 +66,13 @@ impl Listing {
     /// Sends no request yet. A content that is not whole anyway does not wait for a proof.
     pub fn new(content: &Content) -> Self {
         let selection = content.selection().clone();
+        let patience = Duration::from_secs(if content.is_whole() { SETTLE.into() } else { 0 });
         Self {
             query: selection.changes().after(Some(ChangesQuery::START)),
             selection,
             changes: BTreeMap::new(),
             is_whole: false,
-            patience: Duration::from_secs(if content.is_whole() { SETTLE.into() } else { 0 }),
+            patience: content.max_proof_wait.map_or(patience, |limit| patience.min(limit)),
             deadline: None,
             pages: 0,
             unselected: 0,

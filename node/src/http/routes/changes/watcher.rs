@@ -159,6 +159,16 @@ impl Watcher {
         Ok(batch)
     }
 
+    /// After a batch that is not whole, returns how long this node has waited for the missing proof.
+    pub(crate) fn time_without_proof(&self) -> Duration {
+        // The mirror of an edge has given up before it wrote the changes.
+        if self.had_half {
+            return kvs_edge::mirror::PATIENCE;
+        }
+        let write = self.cursor.unproven_write(&self.node.present());
+        write.map_or(Duration::ZERO, |write| self.subscription.note_awaited(write))
+    }
+
     /// After a batch without `more`, waits until there is a reason to read again, but at most until `deadline`.
     pub(crate) async fn wait(&mut self, deadline: Instant) {
         let (now, wall) = (Instant::now(), self.node.database().now());

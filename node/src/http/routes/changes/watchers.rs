@@ -16,8 +16,10 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use kvs_core::consul::PrefixMap;
-use kvs_core::{Key, Kind, Prefix, RecordId};
+use kvs_core::id::NodeTag;
+use kvs_core::{Key, Kind, Prefix, RecordId, Timestamp};
 use tokio::sync::{Notify, Semaphore, SemaphorePermit, watch};
+use tokio::time::Instant;
 
 use self::mailbox::Mailbox;
 pub(crate) use self::mailbox::{Delivery, Event};
@@ -30,6 +32,8 @@ use crate::storage::records::{ChangesCursor, KeyFilter, LocalPosition, SharedPro
 /// How many watchers read by themselves at a time. Thousands do when they connect together, and other requests need
 /// threads too.
 const OWN_READS: usize = 8;
+/// The size of [`State::awaited`]. Beyond it, a new watcher may wait for a write once more.
+const MAX_AWAITED: usize = 1_024;
 
 /// The watchers of a node.
 pub(crate) struct Watchers {
@@ -50,6 +54,8 @@ struct State {
     mailboxes: HashMap<u64, Mailbox>,
     /// The watchers that wait for the proof that they have whole batches, by the ids of their mailboxes.
     unproven: HashMap<u64, (ChangesCursor, Waker)>,
+    /// When a new watcher first had to wait for the proof of a write.
+    awaited: HashMap<(NodeTag, Timestamp), Instant>,
     queries: Queries,
     /// Of topics and mailboxes.
     last_id: u64,
@@ -198,6 +204,15 @@ pub(crate) struct Subscription {
 impl Subscription {
     pub(crate) const fn selection(&self) -> &Arc<Selection> {
         &self.selection
+    }
+
+    /// Notes that the proof of a write is awaited. Returns the time since any watcher first did that.
+    pub(crate) fn note_awaited(&self, write: (NodeTag, Timestamp)) -> Duration {
+        let awaited = &mut self.watchers.lock().awaited;
+        if awaited.len() >= MAX_AWAITED {
+            awaited.clear();
+        }
+        awaited.entry(write).or_insert_with(Instant::now).elapsed()
     }
 
     /// Empties the mailbox.

@@ -156,6 +156,10 @@ impl Feed {
     fn mark(&mut self, position: &ChangesCursor, is_whole: bool, chunk: &mut Chunk) {
         let mut mark = Mark::default();
         if let Some(settling) = &mut self.settling {
+            // A proof can be missing for hours, in which no application with a short timeout could start.
+            if self.scan.is_some() && !is_whole {
+                settling.deduct(self.watcher.time_without_proof(), Instant::now());
+            }
             let step = Step { has_changes: !chunk.is_empty(), is_idle: self.is_idle, is_whole };
             // Copies show their content at `caught-up`, so that waits too.
             let Some(whole) = settling.settle(step, Instant::now()) else { return };

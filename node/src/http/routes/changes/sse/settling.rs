@@ -35,6 +35,11 @@ impl Settling {
         *self = Self::new(self.patience, now);
     }
 
+    /// Counts the time that the node has already waited for the same proof.
+    pub(super) fn deduct(&mut self, waited: Duration, now: Instant) {
+        self.due = self.due.map(|due| due.min(now + self.patience.saturating_sub(waited)));
+    }
+
     /// When to read again even if there are no changes.
     pub(super) const fn due(&self) -> Option<Instant> {
         self.due
