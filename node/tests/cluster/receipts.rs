@@ -108,3 +108,27 @@ async fn a_rollback_on_a_node_with_half_of_a_deployment_outlasts_the_other_half(
         assert_eq!(node.text("shop/b").await.unwrap(), "1");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_has_missed_deployments_restores_the_one_before_them() {
+    let site = Site::new();
+    let homes = site.cluster::<2>("");
+    let [first, second] = homes.each_ref().map(Home::start);
+    all_connected(&[&first, &second]).await;
+    deploy(&first, "d-1", &[("a", "1")]).await;
+    until_lacking(&first, "d-1", &[]).await;
+    second.stop().await;
+    deploy(&first, "d-2", &[("a", "2"), ("b", "2")]).await;
+    deploy(&first, "d-3", &[("a", "3"), ("b", "3")]).await;
+    // Its log on disk has only the last version of each key.
+    first.stop().await;
+    let [first, second] = homes.each_ref().map(Home::start);
+    all_connected(&[&first, &second]).await;
+    until_lacking(&second, "d-3", &[]).await;
+    assert!(!homes[1].attempt(["rollback", "shop", "--to", "d-2", "--yes"]).status.success());
+    homes[1].run(["rollback", "shop", "--to", "d-1", "--yes"]);
+    assert_eq!(
+        [second.text("shop/a").await, second.text("shop/b").await],
+        [Some("1".into()), None]
+    );
+}

@@ -100,11 +100,13 @@ pub(super) fn differences(
         next = page.next;
         for found in page.items {
             let current = found.current.filter(|current| current.absence(view.now).is_none());
-            match (current, found.past) {
-                (_, Err(_)) if unknown.len() > NAMED_KEYS => {}
-                (_, Err(_)) => unknown.push(found.record.key),
-                (Some(current), Ok(Some(past))) if has_same_value(&current, &past) => {}
-                (_, Ok(past)) => {
+            if found.past.is_err() && unknown.len() <= NAMED_KEYS {
+                unknown.push(found.record.key.clone());
+            }
+            match (current, found.past.or_else(|_| likely_past(view, &found.record, moment))?) {
+                (None, None) => {}
+                (Some(current), Some(past)) if has_same_value(&current, &past) => {}
+                (_, past) => {
                     size.add(past.as_ref())?;
                     wanted.push(return_to(found.record.key, past, Condition::Always));
                 }
@@ -112,6 +114,17 @@ pub(super) fn differences(
         }
     }
     Ok((wanted, unknown))
+}
+
+/// A node that has missed versions cannot tell whether one of them is from before that time. Usually none is, and the hash
+/// of the deployment then proves it.
+fn likely_past(
+    view: &View<'_>,
+    record: &RecordId,
+    Moment { at, oldest }: Moment,
+) -> Result<Option<Version>, StoreError> {
+    let Some(id) = view.last_version_id(record, at)? else { return Ok(None) };
+    Ok(version(view, &record.key, (id, at), oldest)?.filter(|past| past.absence(at).is_none()))
 }
 
 /// Adds a write of each key that needs no change. The missing half of a batch would otherwise replace it later.
@@ -150,7 +163,7 @@ pub(super) fn unknown_content(id: &str, unknown: &[Key]) -> Error {
         format!("it no longer knows what {}{more} had then", named.join(", "))
     };
     Error::PastUnknown(format!(
-        "this node cannot restore the content of deployment {id}: {reason}; apply the files of that deployment instead"
+        "this node cannot restore the content of deployment {id}: {reason}; try another node, or apply the files of that deployment instead"
     ))
 }
 
