@@ -81,7 +81,8 @@ impl Node {
             let reports = reports
                 .filter(|(machine, _)| machine.is_some() == terms.grant.shared)
                 .map(|(_, last)| last);
-            let mut valid = reports.clone().filter(|last| last.is_valid(now.time)).peekable();
+            // A machine that a jump of the clock took off the list would no longer have to confirm deployments.
+            let mut valid = reports.clone().filter(|last| last.is_valid(now.safe)).peekable();
             if valid.peek().is_none() {
                 // The last machine of a shared invitation stays silent.
                 visit(ListedEdge { user, terms, last: reports.max_by_key(|last| last.at), now });

@@ -217,6 +217,21 @@ async fn each_machine_confirms_for_itself_and_an_emptied_one_has_confirmed_nothi
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_silent_machine_still_has_to_confirm_after_the_clock_of_the_hub_has_jumped() {
+    let hub = Hub::start("").await;
+    let invitation = hub.invite("cache --pull catalog --shared");
+    let homes = [2, 3].map(|number| hub.site.home(number, &invitation));
+    let (_first, second) = (start_edge(&homes[0]).await, start_edge(&homes[1]).await);
+    deploy(&hub.root, "d-1", vec![put("a", "1")]).await;
+    until_confirmed(&hub.root, &[("cache", Some("d-1")); 2]).await;
+    second.kill();
+    hub.clock.set(2 * 3_600_000);
+    let root = administrator(&hub.home);
+    deploy(&root, "d-2", vec![put("a", "2")]).await;
+    until_confirmed(&root, &[("cache", Some("d-2")), ("cache", Some("d-1"))]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn every_node_of_the_hub_lists_an_edge_that_moves_between_them() {
     let site = Site::new();
     let homes = site.cluster::<2>(AUTH);
