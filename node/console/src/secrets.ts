@@ -37,7 +37,10 @@ export function containsSecret(text: string): boolean {
 }
 
 /** JSON gets a line for each member, so that a sentence is not taken for a part of the next name. */
-const linesOf = (text: string) => text.split(/^[{[]/.test(text) ? /\n|[{[,] ?(?=")/ : "\n");
+const linesOf = (text: string) => text.split(/^[{[]/.test(text) ? /\n|[{[,] ?(?=")/ : "\n").flatMap(embeddedLines);
+
+/** A JSON string can have the lines of a file. */
+const embeddedLines = (line: string) => (line.includes("\\n") ? [line, ...line.split(/\\n|"/)] : [line]);
 
 /** The rules of `in_line` in `secrets.rs`: `API key: …`, `<password>…`, `--password …`, or a directive such as `password …`. */
 function isSecretLine(line: string): boolean {

@@ -30,6 +30,7 @@ test("secrets in markup, directives and arguments are found, as by the command l
     '<db><password encoding="none">x</password></db>',
     "user ann\r\n  password x\r\n",
     "port 6379\nrequirepass\tx",
+    '{"redis.conf":"requirepass x\\nport 6379"}',
     "run --password x",
     "run '--api-key' x",
     '{"args":["--password","x"]}',

@@ -43,11 +43,13 @@ impl Reveal {
 /// Whether a line has `<password>…`, `--password …`, or a directive such as `password …` or that of Redis.
 fn has_secret_without_sign(line: &str) -> bool {
     let mut elements = line.split('<').skip(1).filter_map(|rest| rest.split_once('>'));
-    // A quotation mark begins a JSON string, which is more likely a sentence.
-    let directive = line.trim().split_once([' ', '\t']).filter(|(name, _)| !name.starts_with('"'));
+    // A JSON string is more likely a sentence, unless it has the lines of a file.
+    let text = if line.contains("\\n") { line.trim_start_matches('"') } else { line };
+    let directives = text.split("\\n").filter_map(|line| line.trim().split_once([' ', '\t']));
+    let mut directives = directives.filter(|(name, _)| !name.starts_with('"'));
     elements.any(|(tag, _)| looks_secret(tag))
         || line.split([' ', '\t', '"', '\'']).any(is_secret_option)
-        || directive.is_some_and(|(name, _)| name == "requirepass" || looks_secret(name))
+        || directives.any(|(name, _)| name == "requirepass" || looks_secret(name))
 }
 
 /// Whether an argument of a program is an option such as `--password`, whose value is the next argument.
