@@ -175,13 +175,14 @@ impl Apply {
         }
         let writer = Writer { client: &client, remote, options: self.wait };
         let (commit, check) = (target.commit.as_deref(), check.as_ref());
-        if self.yes && review.skips_commits(plans).await? {
-            writer.record_commit(plans, message, commit).await?;
-        }
         Interruption::during(async |interruption| {
             Rollout { writer, plans, message, commit, check, interruption }.run().await
         })
-        .await
+        .await?;
+        if self.yes && review.skips_commits(plans).await? {
+            writer.record_commit(plans, message, commit).await?;
+        }
+        Ok(())
     }
 }
 

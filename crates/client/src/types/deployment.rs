@@ -183,6 +183,8 @@ pub struct Delivery {
     pub nodes: Vec<NodeDelivery>,
     /// The edges that pull keys of the prefix.
     pub edges: Vec<EdgeDelivery>,
+    /// The time of the node, in Unix milliseconds.
+    pub now: u64,
 }
 
 /// What a node has confirmed.

@@ -3,12 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use kvs_client::{ChangeOp, ChangesOptions, Client, ClientError, MAX_ATOMIC_KEYS};
+use kvs_client::{
+    ChangeOp, ChangesOptions, Client, ClientError, DeploymentChange, MAX_ATOMIC_KEYS,
+};
 use kvs_types::Mode;
+use kvs_types::metadata::{Class, Permission};
 
+use super::changes::KeyChange;
 use super::plan::Plan;
 use super::state::governing;
 use super::target::name_below;
+use crate::difference::Reveal;
 use crate::format::shell_word;
 use crate::output;
 
@@ -84,4 +89,23 @@ async fn had_values(client: &Client, prefix: &str, key: &str) -> Result<bool, Cl
         }
     }
     Ok(false)
+}
+
+/// Recorded changes as they are shown. A value counts as a secret if its mode hides it from other users, or cannot be read.
+pub(super) async fn masked<'a>(
+    client: &Client,
+    prefix: &'a str,
+    changes: &'a [DeploymentChange],
+    reveal: Reveal,
+) -> Vec<KeyChange<'a>> {
+    let mask = |change: &'a DeploymentChange| async move {
+        let is_hidden = reveal == Reveal::ExceptSecrets && !is_public(client, &change.key).await;
+        KeyChange::of_record(prefix, change, if is_hidden { Reveal::Nothing } else { reveal })
+    };
+    stream::iter(changes).map(mask).buffered(CONCURRENCY).collect().await
+}
+
+async fn is_public(client: &Client, key: &str) -> bool {
+    let found = governing(client, key).await;
+    found.is_ok_and(|found| found.is_none_or(|it| it.mode.allows(Class::Others, Permission::Read)))
 }

@@ -41,6 +41,12 @@ pub(super) fn require_complete(mut paths: Vec<PathBuf>) -> CommandResult {
     review::refuse(reasons.into_iter().collect(), "The checkout is incomplete.")
 }
 
+/// The absolute paths to which the links in a folder lead.
+pub(super) fn link_targets(folder: &Path) -> Vec<PathBuf> {
+    let links = entries(folder).into_iter().filter(|entry| entry.mode == LINK);
+    links.filter_map(|link| link.path.canonicalize().ok()).collect()
+}
+
 /// Those at and below a path that are not hidden. There are none outside a work tree.
 fn entries(path: &Path) -> Vec<Entry> {
     let name = path.file_name().filter(|_| !path.is_dir()).unwrap_or(OsStr::new("."));

@@ -215,7 +215,7 @@ mod tests {
             reason: None,
         };
         let (nodes, edges) = ((0..nodes[1]).map(node).collect(), (0..edges[1]).map(edge).collect());
-        Delivery { deployment: None, current: None, drifted: None, nodes, edges }
+        Delivery { deployment: None, current: None, drifted: None, nodes, edges, now: 0 }
     }
 
     #[test]

@@ -74,15 +74,6 @@ impl Git {
         Some(first_line(&output.stdout).chars().take(MAX_SUBJECT).collect())
     }
 
-    /// Whether `commit` follows the deployed one, and a commit after that one has changed the folder.
-    pub(super) fn has_changes_between(&self, deployed: &str, commit: &str) -> bool {
-        let Self::WorkTree { folder, .. } = self else { return false };
-        let (old, new) = (without_mark(deployed), without_mark(commit));
-        let arguments = ["rev-list", "-1", "--full-history", &format!("{old}..{new}"), "--", "."];
-        is_ancestor(folder, old, new)
-            && run(folder, arguments).is_some_and(|output| !output.stdout.is_empty())
-    }
-
     pub(super) fn order(&self, prefix: &str, deployed: &str, commit: Option<&str>) -> Order {
         let (old, new) = (without_mark(deployed), commit.map(without_mark));
         let has = format!("{prefix} was last applied from the commit {}", short(old));
@@ -98,6 +89,21 @@ impl Git {
             )),
         }
     }
+}
+
+/// Whether a commit after `deployed`, up to `commit`, may have changed the folder or one of the `linked` paths.
+pub(super) fn has_changes_between(
+    folder: &Path,
+    linked: &[PathBuf],
+    deployed: &str,
+    commit: &str,
+) -> bool {
+    let range = format!("{}..{}", without_mark(deployed), without_mark(commit));
+    let options =
+        ["rev-list", "-1", "--full-history", "--end-of-options", &range, "--", "."].map(Path::new);
+    let found = run(folder, options.into_iter().chain(linked.iter().map(PathBuf::as_path)));
+    !is_same(deployed, commit)
+        && !found.is_some_and(|found| found.status.success() && found.stdout.is_empty())
 }
 
 fn is_ancestor(folder: &Path, one: &str, other: &str) -> bool {

@@ -1,6 +1,6 @@
 //! What makes a prefix equal to its stage. There is no I/O here.
 
-use kvs_client::{BatchItem, Deployment, DeploymentState, TreeItem, Value};
+use kvs_client::{BatchItem, Deployment, TreeItem, Value};
 use kvs_config::Duration;
 use kvs_types::Mode;
 use kvs_types::json::compact;
@@ -94,10 +94,12 @@ impl<'a> Plan<'a> {
 
     /// The deployment that has written these values, if its check has not ended or has failed without an undo.
     pub(super) fn unchecked(&self) -> Option<&'a Deployment> {
-        self.state.current.as_ref().filter(|current| {
-            self.is_written()
-                && matches!(current.state, DeploymentState::Checking | DeploymentState::Failed)
-        })
+        self.state.unchecked().filter(|_| self.is_written())
+    }
+
+    /// Whether the present values come from an undo or a rollback, which may have restored some that never passed a check.
+    pub(super) fn is_restored(&self) -> bool {
+        self.state.current.as_ref().is_some_and(|it| it.undoes.is_some() || it.restores.is_some())
     }
 
     /// The announcement or barrier with this message at which an earlier run has ended. Nodes may then lack the modes.

@@ -5,7 +5,8 @@ use kvs_client::{Deployment, DeploymentState};
 use kvs_system::config::Environment;
 use kvs_system::text::escaped;
 
-use super::changes::{KeyChange, RevealOptions};
+use super::access::masked;
+use super::changes::RevealOptions;
 use super::delivery::WaitOptions;
 use super::revert::Revert;
 use super::target::parse_prefix;
@@ -228,10 +229,8 @@ async fn show(writer: Writer<'_>, found: &Deployment, reveal: RevealOptions) -> 
     } else {
         print_record(&details.deployment)?;
     }
-    let changes = details.changes.iter();
-    changes
-        .map(|change| KeyChange::of_record(&found.prefix, change, reveal.reveal()))
-        .try_for_each(|change| change.print(is_json))
+    let changes = masked(writer.client, &found.prefix, &details.changes, reveal.reveal()).await;
+    changes.iter().try_for_each(|change| change.print(is_json))
 }
 
 fn print_record(deployment: &Deployment) -> CommandResult {

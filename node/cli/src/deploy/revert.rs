@@ -1,6 +1,6 @@
 //! `kvs rollback --to DEPLOYMENT` and `kvs deployment undo`. The node computes and writes both, as it does for the console.
 
-use kvs_client::{Deployment, DeploymentPreview, DeploymentRequest};
+use kvs_client::{Deployment, DeploymentRequest};
 use kvs_system::text::escaped;
 
 use super::changes::{KeyChange, Totals};
@@ -8,7 +8,7 @@ use super::delivery::unreachable_sites;
 use super::progress::Event;
 use super::stage::undo_request;
 use super::writer::{Writer, new_id};
-use super::{refusals, review};
+use super::{access, refusals, review};
 use crate::difference::Reveal;
 use crate::{CommandResult, Failure, output, terminal};
 
@@ -59,7 +59,8 @@ impl Revert<'_> {
         request.message = self.message.map_or(request.message, str::to_owned);
         let preview = client.preview_deployment(prefix, &request).await;
         let preview = preview.map_err(|error| Failure::for_key(prefix, error))?;
-        output::even_if_closed(self.print(prefix, &preview))?;
+        let changes = access::masked(client, prefix, &preview.changes, self.reveal).await;
+        output::even_if_closed(self.print(prefix, &changes))?;
         review::refuse(
             preview.refusals.iter().map(refusals::describe).collect(),
             "Nothing was changed.",
@@ -90,14 +91,14 @@ impl Revert<'_> {
         }
     }
 
-    fn print(&self, prefix: &str, preview: &DeploymentPreview) -> CommandResult {
+    fn print(&self, prefix: &str, changes: &[KeyChange<'_>]) -> CommandResult {
         let (mut totals, is_json) = (Totals::default(), self.writer.remote.json);
-        if !is_json && !preview.changes.is_empty() {
+        if !is_json && !changes.is_empty() {
             output::line(escaped(prefix))?;
         }
-        for change in &preview.changes {
-            totals.add(change.action);
-            KeyChange::of_record(prefix, change, self.reveal).print(is_json)?;
+        for change in changes {
+            totals.add(change.action());
+            change.print(is_json)?;
         }
         totals.print(is_json)
     }

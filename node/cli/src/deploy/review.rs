@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kvs_client::{Client, Deployment, DeploymentRequest, DeploymentState, ErrorCode};
-use kvs_system::time::{Clock as _, SystemClock};
 use kvs_types::Right;
 
 use super::check::Check;
@@ -15,7 +14,7 @@ use super::refusals::{self, Allowed};
 use super::state::{Caller, State};
 use super::target::{Retention, Target};
 use super::writer::new_id;
-use super::{access, lookup};
+use super::{access, checkout, lookup};
 use crate::format::{self, shell_word};
 use crate::remote::Remote;
 use crate::{CommandResult, Failure, output};
@@ -142,7 +141,9 @@ impl<'a> Review<'a> {
     /// Whether the commit changes nothing, but follows others that have changed the files. It is then usually a revert, and
     /// has to be recorded so that the job of the reverted commit is refused. Commits of other folders need no record.
     pub(super) async fn skips_commits(&self, plans: &[Plan<'_>]) -> Result<bool, Failure> {
-        let (Origin::Files(git), Some(commit)) = (self.origin, &self.target.commit) else {
+        let (Origin::Files(git @ Git::WorkTree { folder, .. }), Some(commit)) =
+            (self.origin, &self.target.commit)
+        else {
             return Ok(false);
         };
         for plan in plans {
@@ -156,7 +157,15 @@ impl<'a> Review<'a> {
                 && (self.allowed.unreachable_sites
                     || unreachable_sites(&plan.state.nodes).is_none());
             let deployed = if is_at_rest { self.commit_to_follow(plan).await? } else { None };
-            if !deployed.is_some_and(|deployed| git.has_changes_between(&deployed, commit)) {
+            let Some(deployed) = deployed else { return Ok(false) };
+            if let Order::Refused(reason) = git.order(plan.prefix(), &deployed, Some(commit))
+                && !self.allowed.any_commit
+            {
+                output::notice(format_args!("this commit is not recorded: {reason}"));
+                return Ok(false);
+            }
+            if !git::has_changes_between(folder, &checkout::link_targets(folder), &deployed, commit)
+            {
                 return Ok(false);
             }
         }
@@ -242,7 +251,8 @@ impl<'a> Review<'a> {
             *at < guarding(plans) || !plan.is_empty() || plan.unchecked().is_some()
         });
         let needed: Duration = checked.map(|_| check.longest()).sum();
-        let left = Duration::from_millis(self.caller.expires?.saturating_sub(SystemClock.now().0));
+        let left =
+            Duration::from_millis(self.caller.expires?.saturating_sub(plans.last()?.state.read_at));
         (left < needed).then(|| {
             format!(
                 "the token expires in {}, and the checks may take {}, so a failure could not be undone; `kvs token \

@@ -89,7 +89,9 @@ impl<'a> Rollout<'a> {
             _ if !plan.is_empty() => self.write(plan, rollout, written).await?,
             // A check needs a deployment, whose delivery it follows.
             (_, None) if guards => self.write(plan, rollout, written).await?,
-            (_, Some(current)) if guards => return self.check_unchanged(current, written).await,
+            (_, Some(current)) if guards || self.check.is_some() && plan.is_restored() => {
+                return self.check_unchanged(current, written).await;
+            }
             (_, None) => return Ok(()),
             // An earlier run may have ended before the delivery.
             (_, Some(current)) => return self.wait(current, written).await,
@@ -214,18 +216,21 @@ impl<'a> Rollout<'a> {
     async fn undo(&self, written: &Written<'_>, reason: &str) -> Failure {
         let mut kept = Vec::new();
         for (plan, deployment) in written.iter().rev() {
+            let (prefix, list) = (plan.prefix(), self.writer.command("list", plan.prefix()));
             if !self.writer.undo_stage(plan, deployment).await {
+                kept.push(format!("The undo has failed for {prefix}; see: {list}"));
+            } else if let Some(earlier) = plan.state.unchecked().filter(|it| it.id != deployment.id)
+            {
+                // It may have been in use for weeks, so a person decides.
                 kept.push(format!(
-                    "{}; see: {}",
-                    plan.prefix(),
-                    self.writer.command("list", plan.prefix())
+                    "{prefix} is back at {}, which has not passed its check either; to choose a rollback, see: {list}",
+                    earlier.id
                 ));
             }
         }
         if kept.is_empty() {
             return Failure::with_code(format!("{reason}\nThe rollout was undone."), exit::UNDONE);
         }
-        let kept = kept.join("\nThe undo has failed for ");
-        Failure::with_code(format!("{reason}\nThe undo has failed for {kept}"), exit::UNKNOWN)
+        Failure::with_code(format!("{reason}\n{}", kept.join("\n")), exit::UNKNOWN)
     }
 }

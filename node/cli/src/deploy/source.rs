@@ -183,6 +183,7 @@ impl<'a> Reader<'a> {
         let is_folder = self.root.is_dir();
         let is_member = is_folder && path.is_file();
         let files = if is_member { folder::read_member(request) } else { folder::read(request) }?;
+        files.values.values().try_for_each(|value| refuse_manifest(&value.file))?;
         self.notes.extend(files.notes);
         // In a single file, such as an export, a text has the line endings that were meant.
         let converts = |value: &Value| {
@@ -194,6 +195,19 @@ impl<'a> Reader<'a> {
         };
         Ok(files.values.into_iter().map(entry).collect())
     }
+}
+
+/// The modes of a misplaced manifest would not be set, and so would not protect the secrets beside it.
+fn refuse_manifest(file: &str) -> Result<(), Failure> {
+    let stem = Path::new(manifest::NAME).file_prefix();
+    if Path::new(&file.to_lowercase()).file_prefix() != stem {
+        return Ok(());
+    }
+    Err(Failure::new(format!(
+        "{} looks like a manifest, but only {} directly in the given folder is one; give its folder, or rename it",
+        text::escaped(file),
+        manifest::NAME
+    )))
 }
 
 fn path_of(root: &Path, layer: &Path) -> PathBuf {

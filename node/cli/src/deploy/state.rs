@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use futures_util::TryStreamExt as _;
 use kvs_client::{
-    Client, ClientError, Deployment, ErrorCode, NodeDelivery, PageOptions, TreeItem, TreeOptions,
+    Client, ClientError, Deployment, DeploymentState, ErrorCode, NodeDelivery, PageOptions,
+    TreeItem, TreeOptions,
 };
 use kvs_config::Duration;
 use kvs_types::{Key, Mode, Right, ScopeSet};
@@ -16,6 +17,8 @@ pub(crate) type Values = BTreeMap<String, TreeItem>;
 
 #[derive(Debug, Default)]
 pub(super) struct State {
+    /// The time of the node in Unix milliseconds, by which tokens expire.
+    pub(super) read_at: u64,
     pub(super) current: Option<Deployment>,
     pub(super) values: Values,
     /// Whether the values differ from those of the current deployment.
@@ -67,6 +70,7 @@ impl State {
             modes.insert(key.clone(), mode(client, key).await?);
         }
         Ok(Self {
+            read_at: delivery.now,
             current: delivery.deployment,
             values: values(client, prefix).await?,
             has_drifted: delivery.drifted == Some(true),
@@ -77,6 +81,12 @@ impl State {
             retentions: retentions(client, prefix).await?,
             modes,
         })
+    }
+
+    /// The current deployment, if its check has not ended or has failed without an undo.
+    pub(super) fn unchecked(&self) -> Option<&Deployment> {
+        let current = self.current.as_ref();
+        current.filter(|it| matches!(it.state, DeploymentState::Checking | DeploymentState::Failed))
     }
 
     /// Whether the caller sees a value at or below the key.

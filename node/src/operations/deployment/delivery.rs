@@ -52,6 +52,7 @@ pub(crate) async fn status(
         drifted,
         nodes,
         edges,
+        now: context.database().now().0,
     })
 }
 

@@ -223,3 +223,15 @@ fn a_stage_that_was_filled_by_hand_is_checked_too() {
     shop.check(r#"test "$KVS_PREFIX" = shop/main"#, "").code(6);
     assert_eq!(shop.carts(), ["2", ""]);
 }
+
+#[test]
+fn an_undo_that_returns_to_unchecked_values_says_so_and_they_are_checked_again() {
+    let shop = Shop::applied();
+    shop.write([("tax", "190")]);
+    shop.check(r#""$PROGRAM" put shop/tax 191"#, "--under shop").code(7);
+    let unchecked = format!("back at {}, which has not passed its check", shop.current());
+    prints(&shop.check("false", "--under shop").code(7), [&unchecked]);
+    shop.write([("tax", "191")]);
+    prints(&shop.check("false", "--under shop").code(1), ["had these values already"]);
+    shop.check("true", "--under shop").success();
+}

@@ -72,6 +72,24 @@ fn a_job_is_refused_after_that_of_its_revert_which_had_nothing_to_change() {
 }
 
 #[test]
+fn the_revert_of_a_linked_file_is_recorded_unless_the_clone_is_shallow() {
+    let shop = repository();
+    shop.write([("team/fee", "1")]);
+    std::os::unix::fs::symlink("../tax", shop.machine.path("config/team/tax")).unwrap();
+    shop.git("add team");
+    shop.commit("1");
+    shop.run("apply config/team --under shop --yes");
+    let [_, revert] = ["2", "1"].map(|tax| shop.commit(tax));
+    shop.git(&format!("clone --depth 1 file://{} ../clone", shop.machine.path("config").display()));
+    prints(
+        &shop.kvs("apply clone/team --under shop --yes").success(),
+        ["not recorded", "too shallow"],
+    );
+    shop.run("apply config/team --under shop --yes");
+    assert_eq!(shop.listed("shop", "commit")[0], revert);
+}
+
+#[test]
 fn a_newer_commit_in_one_stage_refuses_a_job_that_changes_only_another() {
     let shop = repository();
     let manifest = "stages: [{prefix: a, from: [fee]}, {prefix: b, from: [tax]}]";

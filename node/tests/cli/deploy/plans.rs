@@ -344,3 +344,32 @@ fn a_manifest_leads_to_no_file_outside_the_folder() {
         shop.run("plan config --follow-links");
     }
 }
+
+#[test]
+fn a_misplaced_manifest_is_no_value() {
+    let shop = Shop::applied();
+    for name in ["team/kvs-apply.yaml", "KVS-Apply.yaml", "kvs-apply.yaml.txt"] {
+        shop.write([(name, "retention: 1d")]);
+        prints(&shop.plan("").code(1), [name, "looks like a manifest"]);
+        shop.remove(name);
+    }
+}
+
+#[test]
+fn records_hide_private_keys_and_the_secrets_of_embedded_files() {
+    let shop = Shop::new();
+    shop.write([("kvs-apply.yaml", "modes: {db: cdwr--------}")]);
+    let [first, second] = ["hunter1", "hunter2"].map(|secret| {
+        let cache = format!("redis.conf: |\n  requirepass {secret}\n");
+        shop.write([("db", secret), ("cache.yaml", &cache)]);
+        shop.apply("").success();
+        shop.current()
+    });
+    for line in
+        [format!("deployment show shop {second}"), format!("rollback shop --to {first} --dry-run")]
+    {
+        let shown = shop.run(&line);
+        assert!(!shown.contains("hunter"), "{shown}");
+        assert!(shop.run(&format!("{line} --show-secrets")).contains("hunter"));
+    }
+}

@@ -2,7 +2,7 @@
 
 use super::{Shop, prints};
 use crate::cli::growth::start;
-use crate::support::{Machine, stderr, stdout};
+use crate::support::{Home, Machine, TestClock, stderr, stdout};
 
 const OWN_PREFIX: &str = "read:shop write:shop delete:shop";
 const ADMINISTERS: &str = "admin:resources:read:shop admin:resources:update:shop";
@@ -111,6 +111,18 @@ fn a_check_whose_failure_could_not_be_undone_is_refused() {
     let ci = shop.user("ci", OWN_PREFIX);
     prints(&shop.apply(&format!("{ci} --check true --for 1h")).code(1), ["the token expires in"]);
     assert_eq!(shop.admin("deployment list --json"), "");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_clock_of_the_node_decides_whether_a_token_outlasts_a_check() {
+    let clock = TestClock::new(Home::new("auth_enabled: true\n"));
+    clock.set(2 * 3_600_000);
+    let node = clock.home.start_ready().await;
+    let token = clock.home.run(["token", "create", "--root", "--ttl", "5m"]);
+    let shop = Shop { machine: Machine::new(), url: node.url() };
+    shop.write([("tax", "19")]);
+    let options = format!("--token {token} --check true --check-timeout 10m");
+    prints(&shop.apply(&options).code(1), ["the token expires in"]);
 }
 
 #[test]
