@@ -94,6 +94,8 @@ pub(super) enum Path {
 pub(super) enum PeerSyncState {
     #[default]
     NotSynced,
+    /// Only a sync that the peer began has ended.
+    SyncedByPeer,
     Synced,
     /// A sync failed for a reason that will not pass by itself.
     CannotSync,
@@ -221,14 +223,19 @@ impl Peer {
     }
 
     /// A sync that the peer began has left out the writes of the last moments. So a starting node goes on waiting for its
-    /// own first sync, unless that has failed.
+    /// own first sync, unless its requests to the peer fail.
     pub(super) fn note_its_sync(&mut self) {
-        let awaits_own = self.sync_state == PeerSyncState::NotSynced
-            && self.is_seen_due()
-            && !self.failures.has(Exchange::Transfer);
-        if !awaits_own {
+        let is_first =
+            matches!(self.sync_state, PeerSyncState::NotSynced | PeerSyncState::SyncedByPeer);
+        if is_first && self.is_seen_due() && !self.has_failing_requests() {
+            self.sync_state = PeerSyncState::SyncedByPeer;
+        } else {
             self.mark_synced();
         }
+    }
+
+    pub(super) fn has_failing_requests(&self) -> bool {
+        self.failures.has(Exchange::Transfer) || self.failures.has(Exchange::Log)
     }
 
     /// Forgets what is only valid until the next handshake.

@@ -96,4 +96,5 @@ pub(super) fn cannot_serve(hello: &Hello) -> bool {
 
 pub(super) fn has_synced(peer: &Peer) -> bool {
     peer.sync_state == PeerSyncState::Synced
+        || peer.sync_state == PeerSyncState::SyncedByPeer && peer.has_failing_requests()
 }
