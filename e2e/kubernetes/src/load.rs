@@ -43,6 +43,8 @@ pub(crate) struct SessionOrder {
     pub(crate) url: String,
     /// Distinguishes its keys from those of other agents. Watchers get the changes of all.
     pub(crate) agent: String,
+    /// The number of clients, each of which sends one request at a time.
+    pub(crate) clients: u64,
     pub(crate) token: Option<String>,
 }
 

@@ -10,8 +10,6 @@ use super::REQUEST_TIMEOUT;
 use crate::failure::Failure;
 use crate::load::SessionOrder;
 
-/// Number of clients with one request at a time each.
-const CLIENTS: u64 = 8;
 const WORKLOAD: Workload =
     Workload { prefix: "sessions", pace: Duration::from_millis(80), writes_per_key: 4 };
 const WATCHERS: usize = 4;
@@ -24,7 +22,7 @@ pub(super) async fn begin(order: &SessionOrder) -> Result<Sessions, Failure> {
     for _ in 0..WATCHERS {
         sessions.add_watcher(&client(order)?, Some(STAY)).await?;
     }
-    for number in 0..CLIENTS {
+    for number in 0..order.clients {
         sessions.add_client(client(order)?, &format!("{}-{number}", order.agent));
     }
     Ok(sessions)

@@ -315,6 +315,21 @@ pub(super) static ALL: &[Scenario] = &[
         run: |testbed, namespace| Box::pin(upgrade::run(testbed, namespace)),
     },
     Scenario {
+        name: "upgrade-sites",
+        criteria: "two sites of the last release have edges, a KvsUser, KvsConfigMaps, watchers and load; their \
+                   operators, nodes and edges are upgraded in turn, confirm a deployment, and return; after each step, \
+                   the first tokens work at both sites, and writes cross the link both ways and reach the edges; no \
+                   request to a site fails, no write is lost, and no change is missed",
+        gate: false,
+        requires: &[
+            Requirement::Helm,
+            Requirement::Plugin,
+            Requirement::Cli,
+            Requirement::LastRelease,
+        ],
+        run: |testbed, namespace| Box::pin(upgrade::sites::run(testbed, namespace)),
+    },
+    Scenario {
         name: "orphaned-pods",
         criteria: "the StatefulSet deleted without its pods, the KvsCluster deleted without its objects and \
                    recreated: no pod restarted; `kubectl rollout restart`: no failed request; a deletion in the \

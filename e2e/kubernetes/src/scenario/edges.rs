@@ -1,7 +1,7 @@
 //! A hub with two kinds of edges: the chart `kvs-edge` on every machine, and a `KvsCluster` that pushes.
 
 pub(super) mod changes;
-mod chart;
+pub(super) mod chart;
 pub(super) mod updates;
 
 use std::time::Duration;

@@ -42,7 +42,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
 pub(super) async fn change(cluster: &Cluster, spec: Value) -> Result<Duration, Failure> {
     let (before, began) = (cluster.uids().await?, Instant::now());
     cluster.change_spec(spec).await?;
-    never_two_down(cluster, 3, replaced(cluster, &before)).await?;
+    never_two_down(cluster, before.len(), replaced(cluster, &before)).await?;
     Ok(began.elapsed())
 }
 

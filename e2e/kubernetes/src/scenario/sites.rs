@@ -11,14 +11,33 @@ use kube::ResourceExt as _;
 use serde_json::Value;
 use tokio::time::Instant;
 
+use super::Outcome;
 use crate::failure::{Failure, expect};
-use crate::testbed::Cluster;
+use crate::kubernetes;
+use crate::testbed::{Cluster, Testbed};
 use crate::wait::until;
 
 const WITHIN: Duration = Duration::from_mins(3);
 
+/// Runs a scenario with `fra` in this namespace and `iad` in another. The scenario creates both clusters.
+pub(super) async fn with_second_namespace(
+    testbed: &Testbed,
+    namespace: &str,
+    scenario: impl AsyncFnOnce(&Cluster, &Cluster) -> Outcome,
+) -> Outcome {
+    let second = format!("{namespace}-iad");
+    kubernetes::create_namespace(&testbed.client, &second).await?;
+    let [fra, iad] = [namespace, &second].map(|namespace| Cluster::new(testbed, namespace, "db"));
+    let done = Box::pin(scenario(&fra, &iad)).await;
+    if done.is_err() {
+        testbed.save_evidence(&second).await;
+    }
+    kubernetes::delete_namespace(&testbed.client, &second).await;
+    done
+}
+
 /// Applies an invitation; returns the time until the new site is settled and linked.
-async fn invite(fra: &Cluster, iad: &Cluster) -> Result<Duration, Failure> {
+pub(super) async fn invite(fra: &Cluster, iad: &Cluster) -> Result<Duration, Failure> {
     let began = Instant::now();
     apply(iad, &fra.plugin(&["invite", "db", "iad"]).await?).await?;
     iad.wait_until_settled(fra.get().await?.spec.replicas, WITHIN).await?;
@@ -36,7 +55,11 @@ async fn kubectl(site: &Cluster, arguments: &[&str]) -> Result<String, Failure> 
     site.testbed.kubectl(&[&["-n", &site.namespace], arguments].concat()).await
 }
 
-async fn wait_for_links(sites: [&Cluster; 2], status: &str, reason: &str) -> Result<(), Failure> {
+pub(super) async fn wait_for_links(
+    sites: [&Cluster; 2],
+    status: &str,
+    reason: &str,
+) -> Result<(), Failure> {
     for site in sites {
         site.wait_for_condition("Linked", status, reason, WITHIN).await?;
     }

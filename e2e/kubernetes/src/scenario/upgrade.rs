@@ -1,10 +1,12 @@
 //! Upgrades the charts, CRDs, operator and nodes of the last release, returns to its nodes, and upgrades them again.
 
 mod application;
+mod edges;
+pub(super) mod sites;
 
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::Namespace;
+use k8s_openapi::api::core::v1::{Namespace, Pod};
 use kube::api::{Api, DeleteParams, DynamicObject, ListParams, Patch, PatchParams};
 use kube::{Client, Resource, ResourceExt};
 use kvs_operator_core::crd::{KvsBackup, KvsBackupSchedule, KvsCluster, KvsConfigMap, KvsUser};
@@ -12,7 +14,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use self::application::Application;
+use self::application::{Application, Load};
 use super::Outcome;
 use super::gitops::Git;
 use super::helm::{SMALL, helm, uninstalled};
@@ -31,6 +33,7 @@ const KINDS: [&str; 5] =
 /// adds no field. It has no default, and is one of the first few, which `CrdsOlder` names.
 const NEW_FIELD: &str = "config.audit_max_size";
 const WITHIN: Duration = Duration::from_mins(2);
+const LOAD: Load = Load { rate: 100, sessions: 8 };
 
 /// What the operator's chart does with the CRDs.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -40,11 +43,25 @@ enum Crds {
 }
 
 pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
+    let scenario = async |old: &str| upgrade_and_reinstall(testbed, namespace, old).await;
+    from_last_release(testbed, namespace, scenario).await
+}
+
+/// Runs a scenario without the shared operator and its CRDs, and passes it the charts of the last release.
+async fn from_last_release(
+    testbed: &Testbed,
+    namespace: &str,
+    scenario: impl AsyncFnOnce(&str) -> Outcome,
+) -> Outcome {
     let old = testbed.released_charts().ok_or_else(|| Failure::new("there are no old charts"))?;
     let done = match without_kinds(testbed, namespace).await {
-        Ok(()) => Box::pin(upgrade_and_reinstall(testbed, namespace, old)).await,
+        Ok(()) => Box::pin(scenario(old)).await,
         Err(failure) => Err(failure),
     };
+    if done.is_err() {
+        // The logs of the scenario's operator disappear with it.
+        testbed.save_evidence(namespace).await;
+    }
     // Other scenarios need the current CRDs and the shared operator.
     let _ = helm(&["uninstall", "kvs-operator", "-n", namespace, "--wait"]).await;
     testbed.install().await?;
@@ -144,28 +161,62 @@ async fn operator(
     charts: &str,
     crds: Crds,
 ) -> Result<(), Failure> {
+    operator_with(testbed, namespace, charts, crds, &[]).await
+}
+
+/// Does the same with further values of the chart.
+async fn operator_with(
+    testbed: &Testbed,
+    namespace: &str,
+    charts: &str,
+    crds: Crds,
+    further: &[&str],
+) -> Result<(), Failure> {
     let definitions = crds == Crds::Install;
-    let image_of = if charts == CURRENT { Testbed::image } else { Testbed::released_image };
-    let (image, nodes) = (image_of(testbed, "kvs-operator"), image_of(testbed, "kvs"));
+    let [image, nodes] = ["kvs-operator", "kvs"].map(|name| image(testbed, charts, name));
     let (repository, tag) = image.rsplit_once(':').unwrap_or((&image, "latest"));
     let values = format!(
         "image.repository={repository},image.tag={tag},nodeImage={nodes},\
          crds.install={definitions},podAnnotations.definitions=d-{definitions}"
     );
+    let values = [&[values.as_str()], further].concat().join(",");
     let chart = format!("{charts}/kvs-operator");
     let upgrade = ["upgrade", "--install", "kvs-operator", &chart, "-n", namespace, "--wait"];
     helm(&[&upgrade[..], &["--set", &values]].concat()).await.map(drop)
 }
 
-async fn release(namespace: &str, charts: &str) -> Result<(), Failure> {
+async fn release(namespace: &str, charts: &str, further: &[&str]) -> Result<(), Failure> {
     let chart = format!("{charts}/kvs-cluster");
-    let values = format!("{SMALL},config.auth_enabled=true");
+    let values = [&[SMALL, "config.auth_enabled=true"], further].concat().join(",");
     until("the kinds are known to Helm", Duration::from_secs(20), async || {
         let upgrade = ["upgrade", "--install", "db", &chart, "-n", namespace, "--set", &values];
         helm(&upgrade).await.map(Some)
     })
     .await
     .map(drop)
+}
+
+/// The name of an image in the release of these charts.
+fn image(testbed: &Testbed, charts: &str, name: &str) -> String {
+    if charts == CURRENT { testbed.image(name) } else { testbed.released_image(name) }
+}
+
+fn expect_image(pods: &[Pod], image: &str) -> Result<(), Failure> {
+    expect(!pods.is_empty(), || format!("no pod runs {image}"))?;
+    pods.iter().try_for_each(|pod| {
+        let mut containers = pod.spec.iter().flat_map(|spec| &spec.containers);
+        let has_image = containers.any(|one| one.image.as_deref() == Some(image));
+        expect(has_image, || format!("{} does not run {image}", pod.name_any()))
+    })
+}
+
+/// Adopts the pod template of a new operator, and checks that it restarts all pods one at a time.
+async fn adopt(cluster: &Cluster) -> Result<Duration, Failure> {
+    cluster.wait_for_condition("UpdateAvailable", "True", "", WITHIN).await?;
+    let (pods, began) = (cluster.uids().await?, Instant::now());
+    cluster.plugin(&["adopt", &cluster.name]).await?;
+    never_two_down(cluster, pods.len(), replaced(cluster, &pods)).await?;
+    Ok(began.elapsed())
 }
 
 async fn upgrade_and_reinstall(testbed: &Testbed, namespace: &str, old: &str) -> Outcome {
@@ -176,7 +227,7 @@ async fn upgrade_and_reinstall(testbed: &Testbed, namespace: &str, old: &str) ->
     let in_mesh = join_mesh(testbed, namespace).await?;
     quota(&cluster, &json!({ "pods": "10" })).await?;
     operator(testbed, namespace, old, Crds::Install).await?;
-    release(namespace, old).await?;
+    release(namespace, old, &[]).await?;
     let in_git = Cluster::new(testbed, namespace, "in-git");
     let git = Git::begin(&in_git);
     cluster.wait_until_settled(3, WITHIN).await?;
@@ -185,7 +236,7 @@ async fn upgrade_and_reinstall(testbed: &Testbed, namespace: &str, old: &str) ->
     let generation = async || Ok::<_, Failure>(in_git.get().await?.metadata.generation);
     let before = generation().await?.unwrap_or_default();
     let (old_nodes, new_nodes) = (testbed.released_image("kvs"), testbed.image("kvs"));
-    let application = Application::start(&cluster, &agent).await?;
+    let application = Application::start(&cluster, &agent, LOAD).await?;
     application.set_schema().await?;
     application.check("installed", &old_nodes).await?;
 
@@ -203,7 +254,7 @@ async fn upgrade_and_reinstall(testbed: &Testbed, namespace: &str, old: &str) ->
     // An operator that checked too early checks again after two minutes.
     cluster.wait_for_condition("Degraded", "False", "", Duration::from_mins(3)).await?;
     cluster.wait_for_condition("UpdateAvailable", "True", "kubectl kvs adopt", WITHIN).await?;
-    release(namespace, CURRENT).await?;
+    release(namespace, CURRENT, &[]).await?;
     cluster.wait_until_settled(3, WITHIN).await?;
     expect(cluster.uids().await? == pods && in_git.uids().await? == pods_in_git, || {
         "the operator's upgrade restarted pods".into()
@@ -214,38 +265,31 @@ async fn upgrade_and_reinstall(testbed: &Testbed, namespace: &str, old: &str) ->
     application.check("operator upgraded", &old_nodes).await?;
     drop(git);
     removed(&in_git).await?;
-    let began = Instant::now();
-    cluster.plugin(&["adopt", "db"]).await?;
-    never_two_down(&cluster, 3, replaced(&cluster, &pods)).await?;
-    let adopted = began.elapsed();
+    let adopted = adopt(&cluster).await?;
     application.check("adopted", &new_nodes).await?;
     let returned = change(&cluster, json!({ "image": old_nodes })).await?;
     application.check("returned", &old_nodes).await?;
     change(&cluster, json!({ "image": null })).await?;
     testbed.kubectl(&["-n", namespace, "exec", "db-0", "--", "kvs", "cluster", "upgrade"]).await?;
     application.check("upgraded again", &new_nodes).await?;
-    let sessions = agent.stop_sessions().await?;
-    let report = agent.stop_without_failures().await?;
-    application.find_writes().await?;
+    let requests = application.stop().await?;
+    application.find_writes(&cluster.addresses().await?).await?;
 
     // Uninstalls everything but CRDs, disks and identity, and reinstalls it.
     uninstalled(&cluster, "db").await?;
     helm(&["uninstall", "kvs-operator", "-n", namespace, "--wait"]).await?;
     expect(known(testbed).await? == KINDS.len(), || "CRDs were deleted with the operator".into())?;
     operator(testbed, namespace, CURRENT, Crds::Install).await?;
-    release(namespace, CURRENT).await?;
+    release(namespace, CURRENT, &[]).await?;
     let back = cluster.wait_until_settled(3, WITHIN).await?;
-    let found = application.find_writes().await?;
+    let found = application.find_writes(&cluster.addresses().await?).await?;
     application.check("reinstalled", &new_nodes).await?;
     uninstalled(&cluster, "db").await?;
     Ok(format!(
         "CrdsOlder reported after {reported:.0?}, until the CRDs were updated; no pod restarted by the new operator; \
-         adopted in {adopted:.0?}, returned in {returned:.0?}, upgraded again; {} writes and {} reads, \
-         none failed; watchers got {} changes and missed none; all uninstalled and reinstalled, settled in {back:.0?} \
+         adopted in {adopted:.0?}, returned in {returned:.0?}, upgraded again; {requests}; \
+         all uninstalled and reinstalled, settled in {back:.0?} \
          with {} keys on every node; another cluster applied from git every second; a quota of exactly these pods, {}",
-        report.written + sessions.written,
-        report.read + sessions.read,
-        sessions.events,
         found.keys,
         if in_mesh { "each in a service mesh" } else { "without a service mesh" },
     ))

@@ -22,6 +22,8 @@ const PORT: u16 = 8082;
 /// Minimum share of the requested load. The last responses are not awaited, and two cores are at their limit
 /// while pods start.
 const SHARE: f64 = 0.95;
+/// The usual number of clients with sessions.
+const SESSIONS: u64 = 8;
 /// Path of the CA certificates that an agent trusts.
 const AUTHORITIES: &str = "/var/run/authorities";
 
@@ -229,9 +231,24 @@ impl Agent {
         cluster: &str,
         token: Option<&str>,
     ) -> Result<(), Failure> {
+        self.start_sessions_of(SESSIONS, cluster, token).await
+    }
+
+    /// Does the same with this number of clients.
+    pub(crate) async fn start_sessions_of(
+        &self,
+        clients: u64,
+        cluster: &str,
+        token: Option<&str>,
+    ) -> Result<(), Failure> {
         let url = format!("http://{cluster}.{}.svc:8080", self.namespace);
         self.wait_until_reachable(&url).await?;
-        let order = SessionOrder { url, agent: self.name.clone(), token: token.map(str::to_owned) };
+        let order = SessionOrder {
+            url,
+            agent: self.name.clone(),
+            clients,
+            token: token.map(str::to_owned),
+        };
         self.order::<Value>("sessions/start", &order).await.map(drop)
     }
 

@@ -38,7 +38,7 @@ pub(super) async fn kubectl(hub: &Cluster, arguments: &[&str]) -> Result<String,
 }
 
 /// Runs `kvs edge invite`, and stores its output in a Secret.
-pub(super) async fn store_invitation(
+pub(in crate::scenario) async fn store_invitation(
     hub: &Cluster,
     secret: &str,
     arguments: &str,
@@ -56,7 +56,7 @@ pub(super) async fn store(hub: &Cluster, secret: &str, invitation: &str) -> Resu
 }
 
 /// Gives the edges of the chart a new invitation.
-pub(super) async fn invite(hub: &Cluster, options: &str) -> Result<(), Failure> {
+pub(in crate::scenario) async fn invite(hub: &Cluster, options: &str) -> Result<(), Failure> {
     let user = format!("system:serviceaccount:{}:config", hub.namespace);
     let arguments =
         format!("{user} --shared --edge-token-file /var/run/secrets/kvs/token {options}");
@@ -70,15 +70,26 @@ pub(super) async fn host_path(hub: &Cluster) -> Result<String, Failure> {
 
 /// Installs the chart, and waits for its pods.
 pub(super) async fn install(hub: &Cluster, options: &[&str]) -> Result<(), Failure> {
+    install_from(hub, "charts", &hub.testbed.image("kvs"), options).await
+}
+
+/// Does the same with this folder of charts and this image. An existing release is upgraded.
+pub(in crate::scenario) async fn install_from(
+    hub: &Cluster,
+    charts: &str,
+    image: &str,
+    options: &[&str],
+) -> Result<(), Failure> {
     let Cluster { testbed, namespace, .. } = hub;
     let label = "pod-security.kubernetes.io/enforce=privileged";
     testbed.kubectl(&["label", "--overwrite", "namespace", namespace, label]).await?;
     let values = json!({
-        "image": testbed.image("kvs"), "hub": { "secretName": INVITATION },
+        "image": image, "hub": { "secretName": INVITATION },
         "hostPath": host_path(hub).await?, "anonymousReaders": [{ "podSelector": {} }],
     });
-    let values = values.to_string();
-    let install = ["install", "config", "charts/kvs-edge", "-n", namespace, "--set-json", &values];
+    let (chart, values) = (format!("{charts}/kvs-edge"), values.to_string());
+    let install =
+        ["upgrade", "--install", "config", &chart, "-n", namespace, "--set-json", &values];
     helm(&[install.as_slice(), options].concat()).await?;
     wait_for_rollout(hub).await
 }
@@ -92,7 +103,7 @@ pub(super) async fn wait_for_rollout(hub: &Cluster) -> Result<(), Failure> {
     kubectl(hub, &["rollout", "status", "daemonset/config", "--timeout=3m"]).await.map(drop)
 }
 
-pub(super) async fn edge_pods(hub: &Cluster) -> Result<Vec<Pod>, Failure> {
+pub(in crate::scenario) async fn edge_pods(hub: &Cluster) -> Result<Vec<Pod>, Failure> {
     Ok(hub.of().list(&ListParams::default().labels(EDGES)).await?.items)
 }
 
@@ -104,7 +115,7 @@ async fn refresh_mounts(hub: &Cluster) -> Result<(), Failure> {
 }
 
 /// Waits until every edge is ready, and answers a request with this status and a body that has this text.
-pub(super) async fn until_all_answer(
+pub(in crate::scenario) async fn until_all_answer(
     hub: &Cluster,
     agent: &Agent,
     path: &str,
@@ -126,7 +137,11 @@ pub(super) async fn until_all_answer(
     until(&format!("all edges answer {path} with {status} {text}"), SOON, look).await.map(drop)
 }
 
-pub(super) async fn expect_value(agent: &Agent, url: &str, value: &str) -> Result<(), Failure> {
+pub(in crate::scenario) async fn expect_value(
+    agent: &Agent,
+    url: &str,
+    value: &str,
+) -> Result<(), Failure> {
     let answer = agent.ask("GET", url, None, None).await?;
     expect(answer.body.trim() == value, || {
         format!("{url} returns {}: {}", answer.status, answer.body)

@@ -5,7 +5,9 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::{Secret, Service};
 use serde_json::{Value, json};
 
-use super::{WITHIN, apply, invite, kubectl, wait_for_links, wait_for_value};
+use super::{
+    WITHIN, apply, invite, kubectl, wait_for_links, wait_for_value, with_second_namespace,
+};
 use crate::failure::{Failure, expect};
 use crate::kubernetes;
 use crate::scenario::Outcome;
@@ -120,19 +122,11 @@ async fn with_sites(
     namespace: &str,
     scenario: impl AsyncFnOnce(&Cluster, &Cluster) -> Outcome,
 ) -> Outcome {
-    let second = format!("{namespace}-iad");
-    kubernetes::create_namespace(&testbed.client, &second).await?;
-    let [fra, iad] = [namespace, &second].map(|namespace| Cluster::new(testbed, namespace, "db"));
-    let done = Box::pin(async {
-        fra.make(first_spec(&fra)).await?;
+    with_second_namespace(testbed, namespace, async |fra, iad| {
+        fra.make(first_spec(fra)).await?;
         fra.wait_until_settled(1, WITHIN).await?;
-        invite(&fra, &iad).await?;
-        scenario(&fra, &iad).await
+        invite(fra, iad).await?;
+        scenario(fra, iad).await
     })
-    .await;
-    if done.is_err() {
-        testbed.save_evidence(&second).await;
-    }
-    kubernetes::delete_namespace(&testbed.client, &second).await;
-    done
+    .await
 }

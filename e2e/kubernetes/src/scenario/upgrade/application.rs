@@ -5,19 +5,22 @@ use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 
+use super::{WITHIN, expect_image};
 use crate::failure::{Failure, expect};
 use crate::kubernetes;
 use crate::load::{Answer, Checked};
 use crate::testbed::{Agent, Cluster};
 use crate::wait::until;
 
+/// Each agent writes below its name, which is `agent` or that of its site.
 const MANIFEST: &str = "
 apiVersion: kvs.kalzu.dev/v1alpha1
 kind: KvsUser
 metadata: {name: shop}
 spec:
   cluster: db
-  scopes: ['read:agent', 'write:agent', 'read:sessions', 'write:sessions', 'write:settings']
+  scopes: ['read:agent', 'write:agent', 'read:sessions', 'write:sessions', 'read:settings', 'write:settings',
+    'read:fra', 'write:fra', 'read:iad', 'write:iad', 'read:catalog', 'read:sales']
   token: {secretName: shop}
 ---
 apiVersion: kvs.kalzu.dev/v1alpha1
@@ -26,9 +29,15 @@ metadata: {name: settings}
 spec: {cluster: db, prefix: settings}
 ";
 const SCHEMA: &str = r#"{"type": "string"}"#;
-/// Writes per second, and as many reads. The clients with sessions add as much.
-const LOAD: u32 = 100;
-const SOON: Duration = Duration::from_secs(30);
+const SOON: Duration = Duration::from_mins(1);
+
+#[derive(Clone, Copy)]
+pub(super) struct Load {
+    /// Writes per second, and as many reads.
+    pub(super) rate: u32,
+    /// The number of clients with sessions, each of which adds about 12 of both.
+    pub(super) sessions: u64,
+}
 
 pub(super) struct Application<'a> {
     cluster: &'a Cluster,
@@ -39,7 +48,11 @@ pub(super) struct Application<'a> {
 }
 
 impl<'a> Application<'a> {
-    pub(super) async fn start(cluster: &'a Cluster, agent: &'a Agent) -> Result<Self, Failure> {
+    pub(super) async fn start(
+        cluster: &'a Cluster,
+        agent: &'a Agent,
+        load: Load,
+    ) -> Result<Self, Failure> {
         kubernetes::apply(&cluster.testbed.client, &cluster.namespace, MANIFEST).await?;
         let (token, _) = until("the user has a token", SOON, async || {
             Ok(cluster.of::<Secret>().get("shop").await?.data.unwrap_or_default().remove("token"))
@@ -47,32 +60,52 @@ impl<'a> Application<'a> {
         .await?;
         let (token, root_token) = (String::from_utf8(token.0)?, cluster.root_token().await?);
         let url = format!("http://db.{}.svc:8080", cluster.namespace);
-        agent.load_as(&token, &url, LOAD).await?;
-        agent.start_sessions("db", Some(&token)).await?;
+        agent.load_as(&token, &url, load.rate).await?;
+        agent.start_sessions_of(load.sessions, "db", Some(&token)).await?;
         Ok(Self { cluster, agent, url, token, root_token })
     }
 
     /// Checks that all pods have this image, that the token keeps its limits, that the schema holds, and that the
     /// `ConfigMap` follows a write.
     pub(super) async fn check(&self, stage: &str, image: &str) -> Result<(), Failure> {
-        for pod in self.cluster.pods().await? {
-            let containers = pod.spec.unwrap_or_default().containers;
-            let has_image = containers.iter().any(|one| one.image.as_deref() == Some(image));
-            expect(has_image, || format!("{stage}: a pod does not run {image}"))?;
-        }
+        expect_image(&self.cluster.pods().await?, image)
+            .map_err(|failure| Failure::new(format!("{stage}: {failure}")))?;
         self.check_schema(stage).await?;
         let refused = self.put(&self.url, "other", "1").await?;
         expect(refused.status == 403, || format!("{stage}: outside of its scopes: {refused:?}"))?;
         let written = self.put(&self.url, "settings/stage", &format!("{stage:?}")).await?;
-        until(&format!("{stage}: the ConfigMap follows"), SOON, async || {
-            let data =
-                self.cluster.of::<ConfigMap>().get("settings").await?.data.unwrap_or_default();
-            expect(data.values().eq([stage]), || format!("{data:?} after {written:?}")).map(Some)
-        })
-        .await?;
+        expect(matches!(written.status, 200..300), || {
+            format!("{stage}: a write gets {written:?}")
+        })?;
+        self.wait_for_config_map(stage).await?;
         let ready = ["wait", "--for=condition=Ready", "kvsuser/shop", "kvsconfigmap/settings"];
         let Cluster { testbed, namespace, .. } = self.cluster;
         testbed.kubectl(&[&["-n", namespace], &ready[..]].concat()).await.map(drop)
+    }
+
+    pub(super) async fn wait_for_config_map(&self, stage: &str) -> Result<(), Failure> {
+        let follows = async || {
+            let data =
+                self.cluster.of::<ConfigMap>().get("settings").await?.data.unwrap_or_default();
+            expect(data.values().eq([stage]), || format!("it has {data:?}")).map(Some)
+        };
+        let what = format!("{stage}: the ConfigMap in {} follows", self.cluster.namespace);
+        until(&what, SOON, follows).await.map(drop)
+    }
+
+    /// Waits until the user's first token reads this value on a node.
+    pub(super) async fn wait_for_value(
+        &self,
+        node: &str,
+        key: &str,
+        value: &str,
+    ) -> Result<(), Failure> {
+        let url = format!("{node}/kv/{key}?raw");
+        let has_value = async || {
+            let answer = self.agent.ask("GET", &url, None, Some(&self.token)).await?;
+            expect(answer.body.trim() == value, || format!("{answer:?}")).map(Some)
+        };
+        until(&format!("{url} returns {value}"), WITHIN, has_value).await.map(drop)
     }
 
     async fn check_schema(&self, stage: &str) -> Result<(), Failure> {
@@ -87,9 +120,22 @@ impl<'a> Application<'a> {
         .map(drop)
     }
 
-    /// Checks that every node has all acknowledged writes of the load.
-    pub(super) async fn find_writes(&self) -> Result<Checked, Failure> {
-        self.agent.find_as(&self.token, &self.cluster.addresses().await?, SOON).await
+    /// Stops all clients, and describes what they did. Fails if a request failed or a watcher missed a change.
+    pub(super) async fn stop(&self) -> Result<String, Failure> {
+        let sessions = self.agent.stop_sessions().await?;
+        expect(sessions.events > 0, || "the watchers got no changes".into())?;
+        let load = self.agent.stop_without_failures().await?;
+        Ok(format!(
+            "none of {} writes and {} reads failed, and watchers got {} changes and missed none",
+            load.written + sessions.written,
+            load.read + sessions.read,
+            sessions.events,
+        ))
+    }
+
+    /// Checks that each of these nodes has all acknowledged writes of the load.
+    pub(super) async fn find_writes(&self, nodes: &[String]) -> Result<Checked, Failure> {
+        self.agent.find_as(&self.token, nodes, SOON).await
     }
 
     pub(super) async fn set_schema(&self) -> Result<(), Failure> {
