@@ -4,11 +4,12 @@ import json
 
 import pytest
 
-from cluster import eventually
-from library import DRIVERS, fails
+from cluster import Cluster, eventually
+from library import DRIVERS, Library, fails
 
 REQUIRED = {"name": "shop", "port": 80}
 SHOP = REQUIRED | {"ratio": 0, "debug": False, "tags": [], "db": {"user": "", "password": ""}}
+SHOP |= {"routes": {}, "limits": {}}
 
 
 @pytest.mark.parametrize(
@@ -71,7 +72,7 @@ def test_text_becomes_what_the_type_asks_for(client, cluster, key):
     cluster.put_text(f"{key}/db/password", '"pä"', "application/octet-stream")
     client.bind(key)
     expected = {"name": "5432", "port": 5432, "ratio": 0.5, "debug": True, "tags": ["a"]}
-    assert client.bound()["value"] == expected | {"db": {"user": "true", "password": '"pä"'}}
+    assert client.bound()["value"] == SHOP | expected | {"db": {"user": "true", "password": '"pä"'}}
 
 
 @pytest.mark.parametrize("text", ["839201", "1.10", "12345e7", "-0", "1e400", "123456789012345678901234567890", "true"])
@@ -190,6 +191,33 @@ def test_defaults_lie_beneath_the_store(client, cluster, key, tmp_path):
     eventually(lambda: client.setting("tags"), ["a", "b"])
     client.close()
     assert "default" not in json.dumps(json.loads(file.read_text())["items"])
+
+
+@pytest.mark.parametrize("layout", ["document", "text", "tree"])
+def test_null_removes_a_default_unless_the_type_accepts_it(
+    client: Library, cluster: Cluster, key: str, layout: str
+) -> None:
+    stored = {"routes": {"a": None, "c": ["stored"]}, "limits": {"a": None}, "ratio": None}
+    if layout == "tree":
+        cluster.put_together(key, **{"routes/a": None, "routes/c": ["stored"], "limits/a": None, "ratio": None})
+    elif layout == "text":
+        cluster.put_text(key, json.dumps(stored))
+    else:
+        cluster.put(key, stored)
+    client.bind(key, defaults=REQUIRED | {"routes": {"a": ["1"], "b": ["2"]}, "limits": {"a": 1}, "ratio": 0.5})
+    assert client.bound()["value"] == SHOP | {"routes": {"b": ["2"], "c": ["stored"]}, "limits": {"a": None}}
+    cluster.put_together(key, **{"routes/b": None})
+    eventually(lambda: client.setting("routes"), {"c": ["stored"]})
+    cluster.delete(f"{key}/routes/b")
+    eventually(lambda: client.setting("routes"), {"b": ["2"], "c": ["stored"]})
+
+
+@pytest.mark.parametrize("name", ["port", "debug"], ids=["required", "without a default"])
+def test_null_removes_only_an_optional_default(client: Library, cluster: Cluster, key: str, name: str) -> None:
+    cluster.put(key, {name: None})
+    client.bind(key, defaults=REQUIRED)
+    eventually(lambda: client.bound()["error"].partition(" ")[0], "InvalidConfig")
+    assert name in client.bound()["error"]
 
 
 @pytest.mark.parametrize("fault", ["down", "freeze"])

@@ -1,15 +1,16 @@
 """The Secret of a KvsUser, and other files that change while a client runs."""
 
 import json
+import subprocess
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
 
 from certificates import Authority
 from cluster import HOST, PORTS, Cluster, eventually
-from library import fails
+from library import Library, fails
 
 
 def mount(folder: Path, **files: str) -> Path:
@@ -145,6 +146,17 @@ def test_named_certificates_are_read_again(capfd, connect, secure, authority, ot
         cert.write_text(text)
         client.put(key, value=1)
     assert capfd.readouterr().err.count("using the last client certificate") == 1
+
+
+@pytest.mark.parametrize("form", [[], ["-traditional"]], ids=["PKCS8", "PKCS1"])
+def test_an_encrypted_key_is_explained(
+    connect: Callable[..., Library], secure: Cluster, authority: Authority, tmp_path: Path, form: list[str]
+) -> None:
+    file = tmp_path / "client.pem"
+    command = ["openssl", "genrsa", "-aes128", "-passout", "pass:secret", *form]
+    file.write_text(authority.pem + subprocess.check_output(command, text=True))
+    with fails(f"{file}.*passphrase"):
+        connect(*secure.nodes, ca=authority.file, cert=file).get("a")
 
 
 def test_the_variables_of_the_secret_come_last(connect, secure, authority, proxy, key, tmp_path):

@@ -138,6 +138,8 @@ func (b *Bound[T]) record(_ map[string]Entry, previous status) {
 	b.version++
 }
 
+func (b *Bound[T]) isCurrent() bool { return b.Err() == nil && b.Age() < maxAge }
+
 func (b *Bound[T]) react() { b.conversions.wake() }
 
 func (b *Bound[T]) wait() {

@@ -30,6 +30,16 @@ func (s *settings) Validate() error {
 	return nil
 }
 
+func TestNullRemovesAMemberOfADefaultValue(t *testing.T) {
+	store := NewFakeStore(map[string]any{"shop": map[string]any{"pools": map[string]any{"a": nil}, "timeout": nil}})
+	defaults := settings{Port: 80, Timeout: time.Second, Pools: map[string]int{"a": 0, "b": 2}}
+	config := must(Bind[settings](background, store, "shop", Defaults(defaults)))
+	defer config.Close()
+	if want := (&settings{Port: 80, Pools: map[string]int{"b": 2}}); !reflect.DeepEqual(config.Value(), want) {
+		t.Fatal(config.Value(), config.Err())
+	}
+}
+
 func TestEachValueStartsFromTheDefaultsAsTheyWereGiven(t *testing.T) {
 	defaults := &settings{Port: 80, Pools: map[string]int{"a": 1}}
 	store := NewFakeStore(map[string]any{"shop/pools/b": 2, "shop/TIMEOUT": []byte("30s")})

@@ -18,6 +18,9 @@ import (
 	"time"
 )
 
+// How often a copy checks whether another process has replaced its file.
+const checkInterval = 2 * time.Second
+
 // cache is the file of a live copy, which is the same in all client libraries.
 type cache struct {
 	Prefix    string  `json:"prefix"`
@@ -42,6 +45,11 @@ type cacheFile struct {
 	mu sync.Mutex
 	// Why the last write has failed, or "".
 	failure string
+	// The timestamps of the values that were last saved, and the time of the file that was last checked.
+	written    map[string]int64
+	modifiedAt time.Time
+	// Each repair of the same content doubles the time until the next check, so that copies that disagree do not keep taking turns.
+	repairs atomic.Int32
 }
 
 func newCacheFile(path, prefix string, log *slog.Logger) *cacheFile {
@@ -51,16 +59,9 @@ func newCacheFile(path, prefix string, log *slog.Logger) *cacheFile {
 // open returns the saved content, and sets the source of the content that is saved from now on.
 func (f *cacheFile) open(source func() content) (content, error) {
 	f.content = source
-	text, err := os.ReadFile(f.path)
+	saved, err := f.read()
 	if f.path == "" || errors.Is(err, fs.ErrNotExist) {
 		return content{}, nil
-	}
-	var saved cache
-	if err == nil {
-		err = json.Unmarshal(bytes.TrimPrefix(text, []byte("\ufeff")), &saved)
-	}
-	if err == nil && (saved.Prefix != f.prefix || saved.Items == nil) {
-		err = fmt.Errorf("it is not a copy of %q", f.prefix)
 	}
 	if err != nil {
 		return content{}, f.unusable(err)
@@ -72,6 +73,18 @@ func (f *cacheFile) open(source func() content) (content, error) {
 		}
 	}
 	return content{entries, time.UnixMilli(saved.CurrentAt)}, nil
+}
+
+func (f *cacheFile) read() (cache, error) {
+	text, err := os.ReadFile(f.path)
+	var saved cache
+	if err == nil {
+		err = json.Unmarshal(bytes.TrimPrefix(text, []byte("\ufeff")), &saved)
+	}
+	if err == nil && (saved.Prefix != f.prefix || saved.Items == nil) {
+		err = fmt.Errorf("it is not a copy of %q", f.prefix)
+	}
+	return saved, err
 }
 
 // unusable logs and returns why the start cannot use the file.
@@ -91,7 +104,7 @@ func (f *cacheFile) touch() {
 }
 
 // keepSaving saves at most once a second, so that a slow disk delays no change. The function that it returns saves a last time.
-func (f *cacheFile) keepSaving() (stop func()) {
+func (f *cacheFile) keepSaving(isCurrent func() bool) (stop func()) {
 	if f.path == "" {
 		return func() {}
 	}
@@ -99,10 +112,15 @@ func (f *cacheFile) keepSaving() (stop func()) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		for isRunning := true; isRunning; isRunning = sleep(ctx, time.Second) {
+		for ctx.Err() == nil {
 			select {
 			case <-f.due:
 				f.save()
+				sleep(ctx, time.Second)
+			case <-time.After(checkInterval << f.repairs.Load()):
+				if isCurrent() {
+					f.check()
+				}
 			case <-ctx.Done():
 			}
 		}
@@ -111,6 +129,21 @@ func (f *cacheFile) keepSaving() (stop func()) {
 		cancel()
 		<-ended
 		f.save()
+	}
+}
+
+// check makes the content due again if a process that lags has replaced it.
+func (f *cacheFile) check() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	file, err := os.Stat(f.path)
+	if err != nil || f.written == nil || file.ModTime().Equal(f.modifiedAt) {
+		return
+	}
+	f.modifiedAt = file.ModTime()
+	if saved, err := f.read(); err == nil && isBehind(saved.stamps(), f.written) {
+		f.repairs.Add(1)
+		f.touch()
 	}
 }
 
@@ -137,11 +170,34 @@ func (f *cacheFile) write(c content) error {
 	if c.entries == nil {
 		return nil
 	}
-	text, err := encode(cache{f.prefix, c.currentAt.UnixMilli(), slices.AppendSeq([]Entry{}, maps.Values(c.entries))})
+	saved := cache{f.prefix, c.currentAt.UnixMilli(), slices.AppendSeq([]Entry{}, maps.Values(c.entries))}
+	if own := saved.stamps(); f.written == nil || !maps.Equal(own, f.written) {
+		f.written = own
+		f.repairs.Store(0)
+	}
+	text, err := encode(saved)
 	if err != nil {
 		return err
 	}
 	return replaceFile(f.path, text.Bytes)
+}
+
+func (c cache) stamps() map[string]int64 {
+	stamps := make(map[string]int64, len(c.Items))
+	for _, entry := range c.Items {
+		stamps[entry.Key] = entry.Timestamp
+	}
+	return stamps
+}
+
+// isBehind reports whether a file differs without having a newer value. A key that only one side has may be new or deleted.
+func isBehind(found, own map[string]int64) bool {
+	for key, stamp := range own {
+		if found[key] > stamp {
+			return false
+		}
+	}
+	return !maps.Equal(found, own)
 }
 
 // replaceFile writes a file that only its owner can read, and that is complete even after a crash.

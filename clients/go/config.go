@@ -101,6 +101,9 @@ func parseCertificate(text string) ([]tls.Certificate, error) {
 	if err == nil && isCutShort(text) {
 		err = io.ErrUnexpectedEOF
 	}
+	if err != nil && (strings.Contains(text, "BEGIN ENCRYPTED PRIVATE KEY") || strings.Contains(text, "Proc-Type: 4,ENCRYPTED")) {
+		return nil, errors.New("has a key with a passphrase, which is not supported; decrypt the key with `openssl pkey`")
+	}
 	if err != nil {
 		return nil, fmt.Errorf("needs a certificate and its key in PEM: %w", err)
 	}

@@ -24,6 +24,7 @@ type noView struct{}
 func (noView) record(map[string]Entry, status) {}
 func (noView) react()                          {}
 func (noView) wait()                           {}
+func (noView) isCurrent() bool                 { return false }
 
 func newScript(t *testing.T, events ...event) script {
 	r := newReplica("shop", slog.New(slog.NewTextHandler(&logBuffer{}, nil)), 0)

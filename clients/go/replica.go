@@ -14,6 +14,8 @@ const (
 	ownName = ""
 	// How long a start whose time is over still waits for the conversion of content that has arrived.
 	conversionGrace = 100 * time.Millisecond
+	// A copy that is older may be the one that lags, and so repairs no cache file.
+	maxAge = 3 * time.Second
 )
 
 var (
@@ -38,6 +40,8 @@ type view interface {
 	react()
 	// wait returns once the application has been told of all changes.
 	wait()
+	// isCurrent reports whether the view shows what the store had a moment ago.
+	isCurrent() bool
 }
 
 // replica has the entries at and below a prefix, by their names.
@@ -139,7 +143,7 @@ func (r *replica) reportStart(err error) {
 
 func (r *replica) run() {
 	defer close(r.ended)
-	stopSaving := r.cache.keepSaving()
+	stopSaving := r.cache.keepSaving(r.view.isCurrent)
 	r.feed(r.running)
 	r.mu.Lock()
 	r.status.err = r.running.Err()
@@ -195,6 +199,12 @@ func (r *replica) err() error {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return r.status.failure()
+}
+
+func (r *replica) isCurrent() bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.status.failure() == nil && age(r.status.currentAt) < maxAge
 }
 
 func (s status) failure() error {

@@ -25,6 +25,8 @@ class Settings:
     debug: bool = False
     tags: list[str] = field(default_factory=list)
     db: Database = Database()
+    routes: dict[str, list[str]] = field(default_factory=dict)
+    limits: dict[str, int | None] = field(default_factory=dict)
 
     def __post_init__(self):
         if not self.name:

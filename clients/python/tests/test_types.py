@@ -273,3 +273,16 @@ def test_stored_members_are_merged_into_the_default_of_a_field():
     value = bound(Routes, {"main": {"host": "db1"}, "spare": {"target": {"port": 1}}})
     assert value == Routes(Address("db1", 6432), Route(Address("spare", 1)))
     assert bound(Routes, {"spare": None}) == Routes(spare=None)
+
+
+def test_null_removes_a_default_within_a_union_of_a_model() -> None:
+    class Pool(pydantic.BaseModel):
+        hosts: dict[str, str]
+        limit: int | None = 10
+
+    class Model(pydantic.BaseModel):
+        pool: str | Pool
+
+    store = kvs.FakeStore({"shop/pool": {"hosts": {"a": None, "b": "2"}, "limit": None}})
+    config = store.bind("shop", Model, defaults=Model(pool=Pool(hosts={"a": "1"})))
+    assert config.value.pool == Pool(hosts={"b": "2"}, limit=None)

@@ -58,6 +58,7 @@ export class Bound<T = unknown> {
     const view = {
       isBinding: true,
       update: (publication: Publication, wasCurrentAt: number) => this.#update(publication, wasCurrentAt),
+      isOutdated: () => this.#outdatedAt !== undefined,
       shown: () => this.#converter.idle,
       notify: () => options.onChange?.(this.value),
     };

@@ -12,6 +12,7 @@ export function platform({ servers, token, tokenFile, ca, cert }: Settings): Pla
     nextTurn,
     load: async (name) => localStorage.getItem(name),
     save: async (name, text) => localStorage.setItem(name, text),
+    version: async (name) => localStorage.getItem(name),
   };
 }
 

@@ -7,8 +7,13 @@ import { type Entry, type Fields, savedFields, toEntry } from "./values.js";
 
 /** The least milliseconds between two writes. */
 const WRITE_INTERVAL = 1000;
+/** The milliseconds between two checks whether another process has replaced the file. */
+const CHECK_INTERVAL = 2000;
 
-export type Storage = Pick<Platform, "load" | "save">;
+/** The timestamps of values by their keys. */
+type Stamps = Map<string, number>;
+
+export type Storage = Pick<Platform, "load" | "save" | "version">;
 
 /** The entries at and below a prefix at one moment. */
 export interface Snapshot {
@@ -23,6 +28,10 @@ export class Cache {
   /** Settles when the first write has succeeded or failed. */
   firstWrite: Promise<void> | undefined;
   #unsaved: (() => Snapshot) | undefined;
+  #written: { snapshot: () => Snapshot; stamps: Stamps } | undefined;
+  #checkedVersion: unknown;
+  #checkedAt = performance.now();
+  #checkInterval = CHECK_INTERVAL;
   #loggedCause: string | undefined;
   readonly #writer = new Serial(() => this.#writeAndPause());
   readonly #closing = new AbortController();
@@ -52,10 +61,30 @@ export class Cache {
     this.#writer.request();
   }
 
+  /** Saves the content again if a process that lags has replaced it. Only a copy that is current may call this. */
+  async check(): Promise<void> {
+    const written = this.#written;
+    if (!written || performance.now() - this.#checkedAt < this.#checkInterval) return;
+    this.#checkedAt = performance.now();
+    const found = await this.#loadIfReplaced().catch(() => undefined);
+    if (!found || this.#unsaved || written !== this.#written || this.#closing.signal.aborted) return;
+    if (!isBehind(stampsOf(found), written.stamps)) return;
+    // Copies that disagree must not keep taking turns.
+    this.#checkInterval *= 2;
+    this.save(written.snapshot);
+  }
+
   /** Writes what is unsaved. */
   async close(): Promise<void> {
     this.#closing.abort();
     await this.#writer.idle;
+  }
+
+  async #loadIfReplaced(): Promise<Snapshot | undefined> {
+    const last = this.#checkedVersion;
+    this.#checkedVersion = await this.storage.version(this.name);
+    const text = this.#checkedVersion === last ? null : await this.storage.load(this.name);
+    return text === null ? undefined : this.#parse(text);
   }
 
   async #writeAndPause(): Promise<void> {
@@ -72,7 +101,11 @@ export class Cache {
     if (!snapshot) return;
     this.#unsaved = undefined;
     try {
-      await this.storage.save(this.name, this.#serialize(snapshot()));
+      const content = snapshot();
+      const stamps = stampsOf(content);
+      if (this.#written && !isSame(stamps, this.#written.stamps)) this.#checkInterval = CHECK_INTERVAL;
+      this.#written = { snapshot, stamps };
+      await this.storage.save(this.name, this.#serialize(content));
       this.#loggedCause = undefined;
     } catch (error) {
       this.#unsaved ??= snapshot;
@@ -98,4 +131,17 @@ export class Cache {
     }
     return { entries: saved.items.map((item) => toEntry(item)), currentAt: Number(saved.current_at) || 0 };
   }
+}
+
+function stampsOf({ entries }: Snapshot): Stamps {
+  return new Map(entries.map(({ key, timestamp }) => [key, timestamp]));
+}
+
+function isSame(a: Stamps, b: Stamps): boolean {
+  return a.size === b.size && [...a].every(([key, stamp]) => b.get(key) === stamp);
+}
+
+/** A key that only one side has proves nothing, since it may be new or deleted. */
+function isBehind(found: Stamps, own: Stamps): boolean {
+  return !isSame(found, own) && [...own].every(([key, stamp]) => (found.get(key) ?? 0) <= stamp);
 }

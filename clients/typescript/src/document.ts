@@ -19,6 +19,7 @@ interface Branch {
 export class Document {
   readonly #root: Branch = { children: new Map() };
   readonly #defaults: unknown;
+  readonly #removed: (readonly PropertyKey[])[] = [];
 
   constructor(
     readonly key: string,
@@ -34,7 +35,19 @@ export class Document {
 
   /** Returns new objects each time, since a schema may modify its input. */
   plain(): unknown {
-    return clone(merge(this.#defaults, assemble(this.#root)));
+    const plain = clone(merge(this.#defaults, assemble(this.#root)));
+    for (const path of this.#removed) delete Object(memberAt(plain, path.slice(0, -1)))[String(path.at(-1))];
+    return plain;
+  }
+
+  /** Removes the members at those paths where a stored null lies over a default. Returns whether there was any. */
+  removeNullsAt(paths: readonly PropertyKey[][]): boolean {
+    const plain = this.plain();
+    const nulls = paths.filter(
+      (path) => path.length && memberAt(plain, path) === null && hasMember(this.#defaults, path),
+    );
+    this.#removed.push(...nulls);
+    return nulls.length > 0;
   }
 
   /** Parses the text at a path as JSON. Returns false if there is no text, or nothing to change. */
@@ -105,6 +118,12 @@ function parseText(branch: Branch): boolean {
     // The schema's issue about the string remains.
     return false;
   }
+}
+
+/** Lists are replaced whole, so nothing in them counts. Neither does null. */
+function hasMember(value: unknown, [name, ...rest]: readonly PropertyKey[]): boolean {
+  if (name === undefined) return value !== null;
+  return kindOf(value) === "Object" && Object.hasOwn(Object(value), name) && hasMember(Object(value)[name], rest);
 }
 
 export function memberAt(value: unknown, path: readonly PropertyKey[]): unknown {

@@ -12,6 +12,8 @@ const LAGGING = "the copy lags behind the node, or may have only a part of a bat
 const CATCHING_UP = "the node is catching up after it was cut off";
 /** The milliseconds between two searches for expired values. */
 const EXPIRY_INTERVAL = 1000;
+/** A copy that is older, in milliseconds, may be the one that lags, and so repairs no cache file. */
+const MAX_AGE = 3000;
 
 /** Where a copy gets its content: from nodes, or from a `FakeStore`. */
 export interface Origin {
@@ -36,6 +38,8 @@ export interface View {
   isBinding: boolean;
   /** Reacts to a publication. The earlier content was last current at the given time. */
   update(publication: Publication, wasCurrentAt: number): void;
+  /** Whether the view has not taken the newest content, for example because that is invalid. */
+  isOutdated?(): boolean;
   /** Settles when the view shows all publications. */
   shown?(): Promise<void>;
   /** Calls the application's callback. */
@@ -141,6 +145,7 @@ export class Follower {
     if (changed.length || endsLoad) this.view.update({ names: changed, hidden, endsLoad }, wasCurrentAt);
     if (this.content.isLoaded) this.#endStart();
     else if (this.error && remedyFor(this.error) === "give-up") this.#endStart(this.error);
+    if (this.#isCurrent()) void this.cache?.check();
     return hidden;
   }
 
@@ -149,6 +154,10 @@ export class Follower {
     this.#isClosedOnPurpose ||= !this.signal.aborted;
     this.#ending.abort();
     await this.#running;
+  }
+
+  #isCurrent(): boolean {
+    return !this.error && !this.view.isOutdated?.() && Date.now() - this.currentAt < MAX_AGE;
   }
 
   async #run(): Promise<void> {

@@ -1,6 +1,6 @@
 import { randomUUID, X509Certificate } from "node:crypto";
 import { existsSync } from "node:fs";
-import { mkdir, readFile, rename, rm, writeFile } from "node:fs/promises";
+import { mkdir, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
 import { dirname } from "node:path";
 import { env } from "node:process";
 import { setImmediate } from "node:timers/promises";
@@ -50,6 +50,7 @@ export function platform(settings: Settings): Platform {
     nextTurn: () => setImmediate(),
     load: async (file) => (existsSync(file) ? readFile(file, "utf8") : null),
     save,
+    version: async (file) => (await stat(file)).mtimeMs,
   };
 }
 
@@ -71,8 +72,11 @@ function parseAuthorities(text: string, source: string): string {
 }
 
 function parseCertificate(text: string, source: string): string {
+  const fault = /BEGIN ENCRYPTED PRIVATE KEY|Proc-Type: 4,ENCRYPTED/.test(text)
+    ? "has a key with a passphrase, which is not supported; decrypt the key with `openssl pkey`"
+    : "needs a certificate and its key in PEM";
   const check = (pem: string) => createSecureContext({ cert: pem, key: pem });
-  return checkedPem(text, `${source} needs a certificate and its key in PEM`, check);
+  return checkedPem(text, `${source} ${fault}`, check);
 }
 
 function checkedPem(text: string, fault: string, check: (pem: string) => void): string {

@@ -60,6 +60,8 @@ function validate(document: Document, schema: Schema, earlier: Earlier): ReturnT
   const judge = (outcome: Outcome<unknown>) => {
     if (!outcome.issues) return { value: outcome.value };
     if (convertRejected(document, outcome.issues, earlier)) return validate(document, schema, earlier);
+    if (document.removeNullsAt(Array.from(outcome.issues, pathsWithin).flat()))
+      return validate(document, schema, earlier);
     const issues = Array.from(outcome.issues, (issue) => causeOf(issue, earlier));
     throw document.invalid(describeIssues(issues, document));
   };

@@ -37,6 +37,8 @@ export interface Platform extends Pick<Settings, "servers" | "token"> {
   /** Returns null if nothing was saved under the name. */
   load(name: string): Promise<string | null>;
   save(name: string, text: string): Promise<void>;
+  /** A value that changes when something else is saved under the name. */
+  version(name: string): Promise<unknown>;
 }
 
 export interface Message {

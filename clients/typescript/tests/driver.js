@@ -17,6 +17,8 @@ const Settings = z.object({
   debug: z.boolean().default(false),
   tags: z.array(z.string()).default([]),
   db: z.object({ user: z.string().default(""), password: z.string().default("") }).prefault({}),
+  routes: z.record(z.string(), z.array(z.string())).default({}),
+  limits: z.record(z.string(), z.int().nullable()).default({}),
 });
 
 const plain = (value) =>

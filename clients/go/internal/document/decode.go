@@ -17,7 +17,7 @@ var (
 
 // Decode sets what target points to by the rules of encoding/json, and parses text where the type wants no string.
 // Objects are merged deeply into what target already has, and all other values replace it. Null is invalid for a type
-// that cannot be null. Afterwards, the node has the text that counted as an object in that form.
+// that cannot be null, unless it removes a default. Afterwards, the node has the text that counted as an object in that form.
 func (n *Node) Decode(target any) error {
 	pointer := reflect.ValueOf(target)
 	if pointer.Kind() != reflect.Pointer || pointer.IsNil() {
@@ -80,6 +80,16 @@ func isNullable(t reflect.Type) bool {
 		return true
 	}
 	return reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]())
+}
+
+// isNullOverDefault reports whether the node is a stored null over a default, which is in the target or in the document.
+func (n *Node) isNullOverDefault(isInTarget bool) bool {
+	return n.isNull() && n.key != "" && !n.isLenient && (isInTarget || n.lower != nil && n.lower.key == "")
+}
+
+// isOptional reports whether null is meant to be a value of the type. A nil slice or map is merely empty.
+func isOptional(t reflect.Type) bool {
+	return isNullable(t) && t.Kind() != reflect.Slice && t.Kind() != reflect.Map
 }
 
 func (n *Node) decodePointer(target reflect.Value, path string) error {
@@ -148,6 +158,10 @@ func (n *Node) decodeStruct(target reflect.Value, path string) error {
 		if !ok {
 			return &Error{Key: member.key, Field: path, Reason: "an embedded pointer to an unexported struct cannot be set"}
 		}
+		if member.isNullOverDefault(!value.IsZero()) && !isNullable(value.Type()) && value.CanSet() {
+			value.SetZero()
+			continue
+		}
 		decode := member.decode
 		if field.isQuoted && member.json != nil && !member.mayBeText() {
 			decode = member.decodeQuoted
@@ -184,8 +198,12 @@ func (n *Node) decodeMap(target reflect.Value, path string) error {
 		if !ok {
 			return &Error{Key: member.key, Field: path, Reason: "the name is not " + describe(target.Type().Key())}
 		}
-		value := reflect.New(target.Type().Elem()).Elem()
-		if existing := target.MapIndex(key); existing.IsValid() {
+		value, existing := reflect.New(target.Type().Elem()).Elem(), target.MapIndex(key)
+		if member.isNullOverDefault(existing.IsValid()) && !isOptional(value.Type()) {
+			target.SetMapIndex(key, reflect.Value{})
+			continue
+		}
+		if existing.IsValid() {
 			value.Set(existing)
 		}
 		if err := member.decode(value, path); err != nil {

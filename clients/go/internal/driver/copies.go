@@ -21,11 +21,19 @@ type settings struct {
 		User     string `json:"user"`
 		Password string `json:"password"`
 	} `json:"db"`
+	Routes map[string][]string `json:"routes"`
+	Limits map[string]*int     `json:"limits"`
 }
 
 func (s *settings) Validate() error {
 	if s.Tags == nil {
 		s.Tags = []string{}
+	}
+	if s.Routes == nil {
+		s.Routes = map[string][]string{}
+	}
+	if s.Limits == nil {
+		s.Limits = map[string]*int{}
 	}
 	if s.Name == "" {
 		return errors.New("name is required")

@@ -132,7 +132,7 @@ class Binding(Copy):
             with _document.reporting(key):
                 document = _document.build(nodes, self._defaults, parses_text=self._schema.is_typed)
                 # Even the same document can be invalid, if a number is no longer the whole value of its key.
-                value, valid = self._schema.convert(key, document), self.valid
+                value, valid = self._schema.convert(key, document, self._defaults), self.valid
                 return valid if valid and _document.is_same(document, valid.document) else Valid(document, value)
         except InvalidConfigError as error:
             return error

@@ -5,6 +5,7 @@ import tempfile
 import time
 from _thread import RLock
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from time import monotonic
 from typing import NamedTuple
@@ -13,6 +14,9 @@ from . import _json
 from ._errors import KvsError, log
 from ._fork import guard
 from ._values import Entry, encode, to_entry, value_fields
+
+# The seconds between two checks whether another process has replaced the file.
+_CHECK_INTERVAL = 2
 
 
 class State(NamedTuple):
@@ -27,6 +31,10 @@ class Cache:
     def __init__(self, file: Path, prefix: str, version: Callable[[], int], state: Callable[[], State]) -> None:
         self.file, self._prefix, self._version, self._state = file, prefix, version, state
         self._writing, self._saved_version, self._logged_cause = RLock(), 0, ""
+        # The timestamps of the values that were last saved, and the time of the file that was last checked.
+        self._written: dict[str, int] | None = None
+        self._modified_at = 0
+        self._checked_at, self._check_interval = monotonic(), _CHECK_INTERVAL
 
     def is_due(self) -> bool:
         return self._version() != self._saved_version
@@ -44,12 +52,28 @@ class Cache:
                     version, entries, current_at = self._state()
                 save(self.file, self._prefix, entries, monotonic() - current_at)
                 self._saved_version, self._logged_cause = version, ""
+                if (own := _stamps(entries)) != self._written:
+                    self._written, self._check_interval = own, _CHECK_INTERVAL
         except (OSError, ValueError, RecursionError) as error:
             # The text of an `OSError` has the name of the temporary file, which differs each time.
             cause = getattr(error, "strerror", None) or type(error).__name__
             if cause != self._logged_cause:
                 self._logged_cause = cause
                 log.warning("cannot write the cache file %s: %s", self.file, cause)
+
+    def needs_check(self) -> bool:
+        return monotonic() - self._checked_at >= self._check_interval
+
+    def check(self) -> None:
+        """Makes the content due again if a process that lags has replaced it."""
+        self._checked_at = monotonic()
+        with self._writing, suppress(OSError, KvsError):
+            last, self._modified_at = self._modified_at, self.file.stat().st_mtime_ns
+            saved = self.load() if last != self._modified_at else None
+            if saved and self._written is not None and _is_behind(_stamps(saved[0]), self._written):
+                # Copies that disagree must not keep taking turns.
+                self._check_interval *= 2
+                self.renew()
 
     def renew(self) -> None:
         """Makes the same content due again, so that the file tells its true age."""
@@ -90,3 +114,12 @@ def save(file: Path, prefix: str, entries: list[Entry], age: float) -> None:
         os.replace(temporary, file)
     finally:
         Path(temporary).unlink(missing_ok=True)
+
+
+def _stamps(entries: list[Entry]) -> dict[str, int]:
+    return {entry.key: entry.timestamp for entry in entries}
+
+
+def _is_behind(found: dict[str, int], own: dict[str, int]) -> bool:
+    """A key that only one side has proves nothing, since it may be new or deleted."""
+    return found != own and all(found.get(key, 0) <= stamp for key, stamp in own.items())

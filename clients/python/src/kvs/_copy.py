@@ -21,6 +21,8 @@ from ._worker import Worker
 
 # So long, the first reads in a forked process wait for the copy to be current again.
 _RESUMPTION_SECONDS = 1
+# A copy that is older, in seconds, may be the one that lags, and so repairs no cache file.
+_MAX_AGE = 3
 CANNOT_AWAIT = "on_change is asynchronous, but only an AsyncClient or an AsyncFakeStore awaits it"
 
 
@@ -40,6 +42,7 @@ class Copy(ABC):
         # Starts the reader of a forked process, until that has begun.
         self.restart: Callable[[], None] | None = None
         self._saver = Worker(lambda: self.cache and self.cache.is_due(), self._save)
+        self._checker = Worker(lambda: self.cache and self.cache.needs_check() and self._is_current(), self._check)
 
     @abstractmethod
     async def begin(self) -> bool:
@@ -71,6 +74,7 @@ class Copy(ABC):
         self.io.notify()
         if self.is_in_use:
             self._saver.poke(self.io)
+            self._checker.poke(self.io)
 
     def report(self, error: KvsError, kind: str = "", unless: Callable[[], object] = lambda: False) -> None:
         """Logs the beginning of an outage, and each new `kind` of error during it."""
@@ -116,6 +120,7 @@ class Copy(ABC):
         inherited, self.io = self.io, type(self.io)(self.io.context)
         inherited.is_cancelled = True
         self._saver.after_fork()
+        self._checker.after_fork()
         if self.cache:
             self.cache.after_fork()
         if self._resumption or not self.outage:
@@ -147,6 +152,14 @@ class Copy(ABC):
                 await result
         except Exception:
             log.exception("on_change has failed")
+
+    def _is_current(self) -> bool:
+        return not self.error() and monotonic() - self.current_at() < _MAX_AGE
+
+    async def _check(self) -> None:
+        if self.cache:
+            await self.io.offload(self.cache.check)
+            self._saver.poke(self.io)
 
     async def _save(self) -> None:
         await self.flush()

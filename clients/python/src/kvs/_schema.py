@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Annotated, Any, Final, Literal, NamedTuple, NotRequired, Required, Union, get_args, get_origin
 
-from . import _json, _pydantic
+from . import _json, _nulls, _pydantic
 from ._document import MismatchError, Path, Text, reporting, unwrapped
 from ._scalars import Converter, choice, parsed, scalar
 
@@ -31,10 +31,10 @@ class Schema:
         self.is_typed = annotation is not Any
         self._convert = _Compiler().compile(annotation, "the type")
 
-    def convert(self, key: str, document: object) -> Any:
+    def convert(self, key: str, document: object, defaults: object = None) -> Any:
         """Raises an `InvalidConfigError`. The result shares nothing with the document that could be modified."""
         with reporting(key):
-            return self._convert(document, ())
+            return _nulls.convert_over(defaults, document, self._convert)
 
 
 class _Field(NamedTuple):

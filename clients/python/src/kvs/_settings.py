@@ -146,7 +146,18 @@ def _parse_certificate(text: str, file: File | None) -> str:
 
 
 def _load_certificate(context: ssl.SSLContext, file: File) -> None:
+    is_encrypted = False
+
+    def passphrase() -> str:
+        """OpenSSL calls this for an encrypted key, instead of prompting."""
+        nonlocal is_encrypted
+        is_encrypted = True
+        return ""
+
     try:
-        context.load_cert_chain(file, password="")
+        context.load_cert_chain(file, password=passphrase)
     except OSError as error:
+        if is_encrypted:
+            advice = "decrypt the key with `openssl pkey`"
+            raise ValueError(f"has a key with a passphrase, which is not supported; {advice}") from error
         raise ValueError(f"needs a certificate and its key in PEM: {error}") from error
