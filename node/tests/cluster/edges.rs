@@ -16,6 +16,7 @@ mod shared;
 mod sites;
 mod standby;
 mod updates;
+mod upgrade;
 mod withdrawn;
 
 use std::fs;
