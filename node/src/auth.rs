@@ -4,6 +4,7 @@
 //! The writer updates the view in memory before it acknowledges a write. So this node refuses a token as soon as the
 //! request that revokes it is answered, and other nodes as soon as they receive the revocation.
 
+pub(crate) mod expiring;
 mod external;
 pub mod identities;
 pub(crate) mod jwt;
@@ -24,6 +25,7 @@ use kvs_core::{Body, Key, TokenId, UnixMillis, Version, key};
 use quick_cache::sync::Cache;
 use tokio::sync::watch;
 
+use self::expiring::ExpiringCredentials;
 pub(crate) use self::keys::ClusterKeys;
 use crate::auth::jwt::{PublicKey, Unverified};
 use crate::storage::caller::AuthenticatedUser;
@@ -79,6 +81,7 @@ pub struct Authenticator {
     /// The number of changes so far. A cached result is current as long as it does not change.
     generation: watch::Sender<u64>,
     cache: Cache<[u8; 32], CachedToken>,
+    expiring: ExpiringCredentials,
     /// Empty while the node waits for the cluster file.
     cluster_keys: OnceLock<RwLock<ClusterKeys>>,
     lifetimes: Lifetimes,
@@ -111,6 +114,7 @@ impl Authenticator {
             directory: RwLock::default(),
             generation: watch::Sender::new(0),
             cache: Cache::new(CACHED_TOKENS),
+            expiring: ExpiringCredentials::default(),
             cluster_keys: OnceLock::new(),
             lifetimes,
             drift,

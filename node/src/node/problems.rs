@@ -7,6 +7,7 @@
 
 mod audit;
 mod backups;
+mod callers;
 mod clock;
 pub(crate) mod credentials;
 mod disk;
@@ -36,6 +37,7 @@ use crate::node::Node;
 const AREAS: &[fn(&Facts<'_>) -> Vec<Problem>] = &[
     audit::problems,
     backups::problems,
+    callers::problems,
     clock::problems,
     credentials::problems,
     disk::problems,

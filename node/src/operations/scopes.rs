@@ -4,6 +4,7 @@ use kvs_core::access::AccessSettings;
 use kvs_core::{Key, Prefix, Right};
 
 use super::Denial;
+use crate::auth::expiring::Use;
 use crate::node::Node;
 use crate::storage::caller::Caller;
 
@@ -60,8 +61,9 @@ pub(crate) fn check_rights(caller: &Caller, rights: &[Right]) -> Result<(), Deni
 /// Updates the rights of a caller whose request has been open for a while.
 pub(crate) fn update_rights(node: &Node, caller: &mut Caller) -> Result<(), Denial> {
     let Some(user) = caller.authenticated() else { return Ok(()) };
-    let database = node.database();
-    let current = database.authenticator().with_current_rights(user, database.now());
-    *caller = caller.with_user(current.map_err(Denial::Token)?);
+    let (authenticator, now) = (node.database().authenticator(), node.database().now());
+    let current = authenticator.with_current_rights(user, now).map_err(Denial::Token)?;
+    authenticator.note_use(&current, Use::OpenStream, now);
+    *caller = caller.with_user(current);
     Ok(())
 }

@@ -16,6 +16,7 @@ mod consul;
 mod disks;
 mod edges;
 mod erasure;
+mod expiry;
 mod faulty;
 mod fields;
 mod followers;

@@ -56,8 +56,11 @@ fn fault(duties: &Duties) -> Option<String> {
     let all = duties.problems.as_ref().filter(|_| duties.departure.is_none())?;
     let lacks_peer = all.iter().any(|one| one.node.is_some());
     let needs_person = |one: &&full::NodeProblem| match one.code() {
-        // Restarts and scaling cause the first two, and a `KvsBackup` reports its own failure.
-        ProblemCode::Waiting | ProblemCode::CutOff | ProblemCode::BackupFailed => false,
+        // Restarts and scaling cause the first two, a `KvsBackup` reports its own failure, and the last is a client's.
+        ProblemCode::Waiting
+        | ProblemCode::CutOff
+        | ProblemCode::BackupFailed
+        | ProblemCode::CredentialExpiring => false,
         // The mirror pauses while half of the nodes restart.
         ProblemCode::MirrorFailing => !lacks_peer,
         _ => one.is_own() && one.severity() != Severity::Note,
@@ -137,6 +140,7 @@ mod tests {
         let mirror = own("mirror-failing", "warning");
         for (problems, departure, expected) in [
             (json!([site, own("waiting", "warning"), own("draining", "note")]), None, None),
+            (json!([own("credential-expiring", "warning")]), None, None),
             (json!([own("left", "warning")]), Some("left"), None),
             (
                 json!([own("cut-off", "critical"), away, mirror]),

@@ -76,6 +76,8 @@ codes! {
     RevocationListExpired = "revocation-list-expired", Warning, Nothing;
     EdgeTokenExpired = "edge-token-expired", Critical, Nothing;
     EdgeTokenExpiring = "edge-token-expiring", Warning, Nothing;
+    CredentialExpiring = "credential-expiring", Warning, Nothing;
+    EnrolmentExpiring = "enrolment-expiring", Note, Nothing;
     IssuerUnreachable = "issuer-unreachable", Warning, Nothing;
     LoadFailed = "load-failed", Warning, Nothing;
     RestartNeeded = "restart-needed", Note, Nothing;

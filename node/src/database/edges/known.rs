@@ -77,6 +77,12 @@ impl KnownEdges {
         Some(self.own.as_ref().map_or(&invitation.grant, |own| own.state.grant(invitation)))
     }
 
+    /// How many edges have enrolled with this file.
+    pub fn uses_of(&self, file: &EnrolmentTerms) -> u32 {
+        let has_used = |edge: &&Arc<Terms>| edge.enrolled_with.as_ref() == Some(&file.secret_hash);
+        u32::try_from(self.terms.values().filter(has_used).count()).unwrap_or(u32::MAX)
+    }
+
     /// The pushed prefixes whose keys have yet to return from the hub.
     pub fn awaited(&self) -> impl Iterator<Item = &str> {
         let state = self.own.as_ref().map(|own| &own.state);

@@ -7,10 +7,11 @@ use http::header::AUTHORIZATION;
 use http::{HeaderMap, Uri};
 use kvs_core::access::AccessSettings;
 use kvs_core::token::TokenError;
-use kvs_core::{Key, Right};
+use kvs_core::{Key, Right, UnixMillis};
 
 use super::client_address::Transport;
 use super::{csrf, rate_limit};
+use crate::auth::expiring::Use;
 use crate::auth::identities::Authenticated;
 use crate::auth::jwt::Unverified;
 use crate::auth::{self, AuthError};
@@ -85,13 +86,17 @@ async fn check_credentials(
     if token.is_some_and(|token| is_ignored(node, route, token)) {
         return Ok(Caller::with_foreign_token(settings));
     }
+    let now = node.database().now();
     let result = match (token, credentials.certificate) {
-        (Some(token), _) => check_token(node, client, token, credentials.headers).await?,
+        (Some(token), _) => check_token(node, client, token, credentials.headers, now).await?,
         (None, Some(certificate)) => check_certificate(node, certificate, credentials)?,
         (None, None) => return Ok(Caller::anonymous(settings)),
     };
     match result {
-        Ok(user) => Ok(Caller::of_user(user, settings)),
+        Ok(user) => {
+            node.database().authenticator().note_use(&user, Use::Request, now);
+            Ok(Caller::of_user(user, settings))
+        }
         Err(AuthError::Invalid(error)) => Err(Denial::Token(error).into()),
         Err(AuthError::NotReady | AuthError::Stale) => without_accounts(route, settings),
         Err(AuthError::IssuerUnreachable { issuer }) => Err(Problem::IssuerUnreachable(issuer)),
@@ -128,14 +133,15 @@ async fn check_token(
     client: ClientAddress,
     token: &str,
     headers: &HeaderMap,
+    now: UnixMillis,
 ) -> Result<AuthResult, Problem> {
-    match node.database().authenticator().cached(token, node.database().now()) {
+    match node.database().authenticator().cached(token, now) {
         // The token was valid before, so invalid ones from the same address do not block it.
         Some(Err(AuthError::Stale)) => {}
         Some(known) => return Ok(known),
         None => rate_limit::check_credentials(node, client, Some(headers))?,
     }
-    match node.database().authenticator().authenticate_new(token, node.database().now()) {
+    match node.database().authenticator().authenticate_new(token, now) {
         Err(AuthError::Invalid(TokenError::Issuer(_))) => {
             // Boxed: this rare case would otherwise enlarge the future of every request.
             Ok(Box::pin(check_external_token(node, token)).await)

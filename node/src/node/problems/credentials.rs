@@ -1,18 +1,12 @@
 //! Problems with what expires or is reloaded: certificates, tokens, the keys of issuers, and the configuration.
 
-use std::time::Duration;
-
 use kvs_cli::format::utc;
 use kvs_core::UnixMillis;
 
 use super::{Code, Facts, Problem};
+use crate::auth::expiring::expires_soon;
 use crate::node::expiry::{Credential, Expiry};
 use crate::node::loaded::{FileSet, Loaded};
-
-/// An expiry is announced in the last eighth of a lifetime. Automatic renewals come earlier: those of cert-manager and
-/// Certbot when a third is left, and those of the kubelet at a fifth.
-const NOTICE_DIVISOR: u32 = 8;
-const MAX_NOTICE: Duration = Duration::from_hours(30 * 24);
 
 pub(super) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
     let (node, loaded) = (facts.node, facts.node.loaded.all());
@@ -27,12 +21,11 @@ pub(super) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
 pub(crate) fn of_expiry(expiry: &Expiry, now: UnixMillis) -> Option<Problem> {
     let Expiry { kind, setting, name, start, end } = expiry;
     let Handling { what, before, after, next_step } = Handling::of(*kind);
-    let notice = (end.since(*start) / NOTICE_DIVISOR).min(MAX_NOTICE);
     let (code, state) = if now > *end {
         (after, "has expired")
     } else if now < *start && *kind == Credential::Certificate {
         (Code::CertificateNotYetValid, "is not valid yet")
-    } else if end.since(now) < notice {
+    } else if expires_soon(*start, *end, now) {
         (before?, "expires soon")
     } else {
         return None;

@@ -83,9 +83,7 @@ pub(crate) fn list(context: &Context) -> Vec<Enrolment> {
 }
 
 fn describe(known: &KnownEdges, user: &User, file: &EnrolmentTerms, now: UnixMillis) -> Enrolment {
-    let enrolled =
-        known.terms.values().filter(|edge| edge.enrolled_with.as_ref() == Some(&file.secret_hash));
-    let used = u32::try_from(enrolled.count()).unwrap_or(u32::MAX);
+    let used = known.uses_of(file);
     let obstacles = [
         (user.disabled, "disabled"),
         (file.expires <= now, "expired"),
