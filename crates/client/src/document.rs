@@ -2,6 +2,7 @@
 //! distinguishes text from JSON strings.
 
 mod error;
+mod nulls;
 mod reader;
 mod retry;
 #[cfg(test)]

@@ -26,6 +26,10 @@ struct Shop {
     tags: Vec<String>,
     #[serde(default)]
     db: Database,
+    #[serde(default)]
+    routes: BTreeMap<String, Vec<String>>,
+    #[serde(default)]
+    limits: BTreeMap<String, Option<i64>>,
 }
 
 #[derive(Default, Deserialize, Serialize)]

@@ -95,7 +95,7 @@ impl Document {
         }
     }
 
-    fn part(&mut self, path: &[String]) -> Option<&mut Self> {
+    pub(super) fn part(&mut self, path: &[String]) -> Option<&mut Self> {
         let Some((name, rest)) = path.split_first() else { return Some(self) };
         match self {
             Self::Object(members) => members.get_mut(name)?.part(rest),

@@ -127,7 +127,7 @@ impl Conversion {
         let work = move || {
             let (document, stored) =
                 this.document(content.as_ref().map_or(&Items::new(), |it| &it.items))?;
-            Ok(Valid { value: this.value(document.clone(), stored.as_ref())?, document, content })
+            Ok(Valid { value: this.value(&document, stored.as_ref())?, document, content })
         };
         if !self.needs_thread {
             return work();
@@ -152,13 +152,16 @@ impl Conversion {
     /// The message of a panic is omitted, since it may quote a value.
     fn value<T: DeserializeOwned>(
         &self,
-        document: Document,
+        document: &Document,
         stored: Option<&Document>,
     ) -> Result<T, InvalidConfig> {
         let panicked =
             |_panic| Err(DecodeError::new("the type has panicked while it was deserialised"));
-        let result = catch_unwind(AssertUnwindSafe(|| document.convert_merged(stored)))
-            .unwrap_or_else(panicked);
+        let convert = || match self.defaults.as_deref().zip(stored) {
+            Some((defaults, stored)) => document.convert_over::<T>(defaults, stored),
+            None => document.clone().convert::<T>(),
+        };
+        let result = catch_unwind(AssertUnwindSafe(convert)).unwrap_or_else(panicked);
         result.map_err(|error| self.invalid(&error))
     }
 
@@ -202,7 +205,7 @@ impl<T: DeserializeOwned + Send + Sync + 'static> Binder<T> {
         if document == self.document {
             return Ok(None);
         }
-        let value = self.conversion.value(document.clone(), stored.as_ref())?;
+        let value = self.conversion.value(&document, stored.as_ref())?;
         let is_new = !self.document.is_like(&document);
         self.document = document;
         Ok(is_new.then_some(value))

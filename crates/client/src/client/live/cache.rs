@@ -1,11 +1,13 @@
 //! The file of a live copy, which is the same in all client libraries.
 
+use std::collections::BTreeMap;
 use std::fs::DirBuilder;
 use std::io;
 #[cfg(unix)]
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 use tokio::{fs, task::spawn_blocking, time::timeout};
@@ -15,9 +17,23 @@ use super::state::{Shared, State};
 use crate::client::{servers::SECOND, trim_prefix};
 use crate::{TreeItem, private_file};
 
+/// How often a copy checks whether another process has replaced its file.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// A copy that is older, in milliseconds, may be the one that lags.
+const MAX_AGE: u64 = 3000;
+
+/// The timestamps of values by their keys.
+type Stamps = BTreeMap<String, u64>;
+
 pub(super) struct Cache {
-    pub(super) file: PathBuf,
-    pub(super) shared: Shared,
+    file: PathBuf,
+    shared: Shared,
+    /// What this copy has last saved.
+    written: Option<Stamps>,
+    /// When the file that was last checked had been modified.
+    checked: Option<SystemTime>,
+    /// It doubles with each repair of the same content, so that copies that disagree do not keep taking turns.
+    check_interval: Duration,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -28,6 +44,10 @@ struct Saved<T> {
 }
 
 impl Cache {
+    pub(super) const fn new(file: PathBuf, shared: Shared) -> Self {
+        Self { file, shared, written: None, checked: None, check_interval: CHECK_INTERVAL }
+    }
+
     /// Returns whether there was a usable file.
     pub(super) async fn load(&self) -> bool {
         match self.read().await {
@@ -49,10 +69,13 @@ impl Cache {
     }
 
     /// Saves changes at most once a second, and a last time when the copy stops.
-    pub(super) async fn keep_current(self) {
+    pub(super) async fn keep_current(mut self) {
         loop {
             let _stopped_early = timeout(SECOND, self.shared.wait_for(State::is_stopped)).await;
-            self.shared.wait_for(|state| state.is_unsaved || state.is_stopped()).await;
+            let is_due = |state: &State| state.is_unsaved || state.is_stopped();
+            while timeout(self.check_interval, self.shared.wait_for(is_due)).await.is_err() {
+                self.check().await;
+            }
             let is_last = self.shared.read().is_stopped();
             self.save().await;
             if is_last {
@@ -62,10 +85,14 @@ impl Cache {
     }
 
     /// Does nothing if the file is up to date.
-    pub(super) async fn save(&self) {
+    pub(super) async fn save(&mut self) {
         let take =
             |state: &mut State| std::mem::take(&mut state.is_unsaved).then(|| state.to_save());
         let Some((items, current_at)) = self.shared.update(take).flatten() else { return };
+        let own = Some(stamps(items.iter().map(Arc::as_ref)));
+        if own != self.written {
+            (self.written, self.check_interval) = (own, CHECK_INTERVAL);
+        }
         let (file, saved) = (self.file.clone(), Saved { prefix: self.prefix(), current_at, items });
         let written = spawn_blocking(move || write(&file, saved)).await;
         match written.unwrap_or_else(|error| Err(error.into())) {
@@ -78,6 +105,26 @@ impl Cache {
                 ));
             }
         }
+    }
+
+    /// Makes the content due again if a process that lags has replaced it.
+    async fn check(&mut self) {
+        let modified = fs::metadata(&self.file).await.and_then(|file| file.modified()).ok();
+        if modified == self.checked || !self.is_current() {
+            return;
+        }
+        self.checked = modified;
+        let Ok(saved) = self.read().await else { return };
+        if self.written.as_ref().is_some_and(|own| is_behind(&stamps(saved.items.iter()), own)) {
+            self.check_interval *= 2;
+            self.shared.update(|state| state.is_unsaved = true);
+        }
+    }
+
+    fn is_current(&self) -> bool {
+        let state = self.shared.read();
+        let age = now().saturating_sub(state.replica.current_at().unwrap_or(0));
+        state.fault.is_none() && state.invalid.is_none() && age < MAX_AGE
     }
 
     async fn read(&self) -> io::Result<Saved<TreeItem>> {
@@ -100,6 +147,15 @@ impl Cache {
             }
         });
     }
+}
+
+fn stamps<'a>(items: impl Iterator<Item = &'a TreeItem>) -> Stamps {
+    items.map(|item| (item.key.clone(), item.timestamp)).collect()
+}
+
+/// A key that only one side has proves nothing, since it may be new or deleted.
+fn is_behind(found: &Stamps, own: &Stamps) -> bool {
+    found != own && own.iter().all(|(key, stamp)| found.get(key) <= Some(stamp))
 }
 
 fn write(file: &Path, Saved { prefix, current_at, items }: Saved<Arc<TreeItem>>) -> io::Result<()> {

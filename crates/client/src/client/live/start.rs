@@ -66,7 +66,7 @@ impl Request {
                 return Ok(Starting { tasks, cache: None, saved: None, load: None });
             }
         };
-        let cache = self.cache_file.map(|file| Cache { file, shared: shared.clone() });
+        let cache = self.cache_file.map(|file| Cache::new(file, shared.clone()));
         let saved = match &cache {
             Some(cache) if cache.load().await => Some(shared.read().snapshot()),
             _ => None,
@@ -116,7 +116,7 @@ impl Starting {
         let Self { mut tasks, cache, load, .. } = self;
         // From now on, the follower reports a refusal itself.
         drop(load);
-        if let Some(cache) = cache {
+        if let Some(mut cache) = cache {
             cache.save().await;
             tasks.spawn_to_end(cache.keep_current());
         }
