@@ -52,7 +52,8 @@ enum Action {
     Default,
     /// Check a configuration file without starting a node
     ///
-    /// Also reports certificates that cannot be loaded or expire soon. The exit code is 1 if one of the node has expired.
+    /// Also reports certificates that cannot be loaded or expire soon. The exit code is 1 if one of the node has expired,
+    /// or if a file for TLS has unusable content.
     Check {
         /// Configuration file, with or without .yaml
         file: PathBuf,

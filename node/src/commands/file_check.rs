@@ -1,6 +1,9 @@
 //! The part of `kvs config check` that reads the files which the settings name.
 
-use kvs_client::full::NodeProblem;
+use std::fs::File;
+use std::path::PathBuf;
+
+use kvs_client::full::{NodeProblem, Severity};
 use kvs_config::{PeerTls, Settings};
 use kvs_network::peer::Trust;
 use kvs_system::time::{Clock as _, SystemClock};
@@ -21,11 +24,29 @@ pub(super) fn problems(settings: &Settings) -> Vec<NodeProblem> {
         expiry::of_issuers(settings),
         of_edge,
     ];
-    let tls_error = Tls::load(&settings.tls).err().map(|error| error.to_string());
-    let errors = [tls_error, peer_tls_error(&settings.peer_tls), invitation.err()];
+    let (tls, peer) = (&settings.tls, &settings.peer_tls);
+    let of_tls = Tls::load(tls).err().map(|error| {
+        let files = [&tls.cert_file, &tls.key_file, &tls.client_ca_file, &tls.client_crl_file];
+        of_required_files(error.to_string(), &files)
+    });
+    let of_peer_tls = peer_tls_error(peer)
+        .map(|error| of_required_files(error, &[&peer.ca_file, &peer.cert_file, &peer.key_file]));
     let expiring = expiries.iter().flatten().filter_map(|one| of_expiry(one, SystemClock.now()));
-    let all = expiring.chain(errors.into_iter().flatten().map(unloadable));
-    all.map(|problem| problem.to_api()).collect()
+    let others = expiring.chain(invitation.err().map(unloadable));
+    others.map(|problem| problem.to_api()).chain(of_tls).chain(of_peer_tls).collect()
+}
+
+/// If all files can be opened, the fault is in their content, and no node would start with them.
+fn of_required_files(error: String, files: &[&Option<PathBuf>]) -> NodeProblem {
+    let problem = unloadable(error).to_api();
+    if files.iter().copied().flatten().any(|path| File::open(path).is_err()) {
+        return problem;
+    }
+    NodeProblem {
+        severity: Severity::Critical.name().to_owned(),
+        next_step: "correct the file, since a node does not start with it".to_owned(),
+        ..problem
+    }
 }
 
 fn peer_tls_error(PeerTls { ca_file, cert_file, key_file }: &PeerTls) -> Option<String> {

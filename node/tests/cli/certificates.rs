@@ -68,7 +68,7 @@ fn an_expired_certificate_is_reported_until_a_new_one_is_in_use() {
     files.machine.file("key.pem", "");
     files.write("cert.pem", &[("node", 300)]);
     files.wait_for_codes("certificate-expired load-failed");
-    assert_eq!(files.check(0), "load-failed");
+    assert_eq!(files.check(1), "load-failed");
     files.machine.file("key.pem", &key);
     files.wait_for_codes("");
 }
@@ -106,4 +106,24 @@ fn the_last_authorities_of_a_hub_and_an_issuer_are_reported() {
     let invitation = serde_json::json!({ "name": "shop", "hub": ["https://127.0.0.1"], "pull": ["a"], "token": "t", "ca": ca });
     files.machine.file("edge.json", &invitation.to_string());
     assert_eq!(files.check(0), "authority-expiring authority-expiring");
+}
+
+#[test]
+fn the_check_fails_for_an_unusable_key_and_names_the_cause() {
+    let legacy = pem("RSA PRIVATE KEY", b"key").replacen('\n', "\nProc-Type: 4,ENCRYPTED\n\n", 1);
+    for settings in [TLS, "peer_tls: {ca_file: cert.pem, cert_file: cert.pem, key_file: key.pem}"] {
+        let files = Files::new(settings);
+        files.write("cert.pem", &[("node", 300)]);
+        for (key, cause) in [
+            (&pem("ENCRYPTED PRIVATE KEY", b"key"), "passphrase"),
+            (&legacy, "passphrase"),
+            (&pem("PRIVATE KEY", b"key"), "2048"),
+        ] {
+            files.machine.file("key.pem", key);
+            let shown = stdout(&files.machine.kvs(["config", "check", "one"]).assert().code(1));
+            assert!(shown.contains(cause), "{shown}");
+        }
+        std::fs::remove_file(files.machine.path("key.pem")).unwrap();
+        assert_eq!(files.check(0), "load-failed", "the key may be on another machine");
+    }
 }

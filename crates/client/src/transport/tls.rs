@@ -48,9 +48,33 @@ pub enum PemError {
     /// It should have a client certificate and its key.
     #[error("needs a certificate and its key in PEM")]
     Identity,
+    /// Its private key is encrypted.
+    #[error(
+        "has a key with a passphrase, which is not supported; decrypt the key with `openssl pkey`"
+    )]
+    EncryptedKey,
+    /// Its private key is too short, or of an unusual kind.
+    #[error(
+        "has a key that is damaged or not supported; use RSA with 2048 to 8192 bits, ECDSA with a NIST curve, or Ed25519"
+    )]
+    UnsupportedKey,
     /// No node would accept the client certificate.
     #[error("has a client certificate that nodes refuse: it {0}; {remedy}", remedy = .0.remedy("clientAuth"))]
     Certificate(CertificateFault),
+}
+
+impl PemError {
+    /// Why none of the private keys in a text can be used, if it has any.
+    pub fn of_key(text: &str) -> Option<Self> {
+        let keys = || PrivateKeyDer::pem_slice_iter(text.as_bytes()).filter_map(Result::ok);
+        if keys().any(|key| provider().key_provider.load_private_key(key).is_ok()) {
+            None
+        } else if text.contains("ENCRYPTED PRIVATE KEY-----") || text.contains("4,ENCRYPTED") {
+            Some(Self::EncryptedKey)
+        } else {
+            keys().next().map(|_| Self::UnsupportedKey)
+        }
+    }
 }
 
 impl Tls {
@@ -122,6 +146,7 @@ impl Default for Trust {
 impl Identity {
     /// Reads a certificate, its chain and its key from one text.
     pub fn from_pem(text: &str) -> Result<Self, PemError> {
+        PemError::of_key(text).map_or(Ok(()), Err)?;
         let key = PrivateKeyDer::pem_slice_iter(text.as_bytes()).filter_map(Result::ok).last();
         let (chain, key) = certificates(text).zip(key).ok_or(PemError::Identity)?;
         match CertifiedKey::from_der(chain, key, &provider()) {

@@ -9,6 +9,7 @@ use kvs_client::ClusterFile;
 use kvs_client::peer::{
     Anybody, Authority, Expiry, PROTOCOL, Signed, Verifier, connecting, for_peers, provider,
 };
+use kvs_client::transport::PemError;
 use kvs_config::PeerTls;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
@@ -93,7 +94,14 @@ impl Trust {
     pub fn load(ca: &Path, cert: &Path, key: &Path) -> Result<Self, CredentialsError> {
         let authorities = read_certificates(ca)?;
         let chain = read_certificates(cert)?;
-        let key = PrivateKeyDer::from_pem_slice(read_pem(key)?.as_bytes())
+        let pem = read_pem(key)?;
+        if let Some(fault) = PemError::of_key(&pem) {
+            return Err(CredentialsError::File {
+                path: key.to_owned(),
+                reason: format!("it {fault}"),
+            });
+        }
+        let key = PrivateKeyDer::from_pem_slice(pem.as_bytes())
             .map_err(|error| unreadable(key, &error))?;
         Ok(Self::Authority { authorities, chain, key, path: cert.to_owned() })
     }

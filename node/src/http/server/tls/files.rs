@@ -5,7 +5,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use kvs_client::transport::TlsFault;
+use kvs_client::transport::{PemError, TlsFault};
 use kvs_system::text;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
@@ -46,7 +46,7 @@ pub(super) fn read(files: &kvs_config::Tls) -> Result<Option<ServerConfig>, TlsE
         return Ok(None);
     };
     let chain = certificates(certificate)?;
-    let secret = all::<PrivateKeyDer<'_>>("a private key in PEM", key)?.swap_remove(0);
+    let secret = private_key(key)?;
     let builder = ServerConfig::builder();
     let builder = match &files.client_ca_file {
         None => builder.with_no_client_auth(),
@@ -97,15 +97,27 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     all("a certificate in PEM", path)
 }
 
+fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
+    let what = "a private key in PEM";
+    match PemError::of_key(&read_pem(what, path)?) {
+        Some(fault) => Err(failed(what, path, &format!("it {fault}"))),
+        None => Ok(all(what, path)?.swap_remove(0)),
+    }
+}
+
 fn revocations(path: &Path) -> Result<Vec<CertificateRevocationListDer<'static>>, TlsError> {
     all("a list of revoked certificates in PEM", path)
 }
 
 fn all<T: PemObject>(what: &'static str, path: &Path) -> Result<Vec<T>, TlsError> {
-    let pem = text::pem(&fs::read(path).map_err(|error| failed(what, path, &error))?);
+    let pem = read_pem(what, path)?;
     let read = T::pem_slice_iter(pem.as_bytes()).collect::<Result<Vec<T>, _>>();
     let found = read.map_err(|error| failed(what, path, &error))?;
     if found.is_empty() { Err(failed(what, path, &"there is none in it")) } else { Ok(found) }
+}
+
+fn read_pem(what: &'static str, path: &Path) -> Result<String, TlsError> {
+    Ok(text::pem(&fs::read(path).map_err(|error| failed(what, path, &error))?))
 }
 
 fn failed(what: &'static str, path: &Path, reason: &impl ToString) -> TlsError {
