@@ -41,6 +41,7 @@ use clap::Args;
 use kvs_client::Client;
 use kvs_system::config::Environment;
 
+pub(crate) use self::access::by_mode;
 pub(crate) use self::changes::{KeyChange, RevealOptions};
 use self::check::CheckOptions;
 pub(crate) use self::delivery::WaitOptions;
@@ -144,7 +145,7 @@ impl Plan {
         let review = self.common.review(&client, (&target, &origin), None).await?;
         let states = review.read_states().await?;
         let plans = review.plans(&states);
-        self.common.print(&plans)?;
+        self.common.print(&client, &plans).await?;
         review.approve(&plans, None).await?;
         if let Some(file) = &self.out {
             plan_file::write(file, &target, &plans)?;
@@ -163,7 +164,7 @@ impl Apply {
         let review = self.common.review(&client, (&target, &origin), Some(message)).await?;
         let states = review.read_states().await?;
         let plans = &review.plans(&states);
-        self.common.print(plans)?;
+        self.common.print(&client, plans).await?;
         review.approve(plans, check.as_ref()).await?;
         if !plans.iter().all(plan::Plan::is_empty) {
             terminal::confirm(self.yes, "Apply?")?;
@@ -219,7 +220,9 @@ impl Common {
         })
     }
 
-    fn print(&self, plans: &[plan::Plan<'_>]) -> CommandResult {
-        output::even_if_closed(plan_output::print(plans, self.reveal.reveal(), self.remote.json))
+    async fn print(&self, client: &Client, plans: &[plan::Plan<'_>]) -> CommandResult {
+        output::even_if_closed(
+            plan_output::print(client, plans, self.reveal.reveal(), self.remote.json).await,
+        )
     }
 }

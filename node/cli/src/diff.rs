@@ -10,7 +10,7 @@ use serde::Serialize;
 use similar::TextDiff;
 
 use crate::deploy::{self, KeyChange, RevealOptions};
-use crate::difference::is_same;
+use crate::difference::{Reveal, is_same};
 use crate::history::version_or_previous;
 use crate::id_prefix::IdPrefix;
 use crate::past::{self, Time};
@@ -22,7 +22,8 @@ use crate::{CommandResult, Failure, format, hidden, output};
 /// By default, shows what the last write changed. JSON is compared with one member a line. Prints nothing if the
 /// values are equal.
 ///
-/// Two prefixes are compared by key and by field. Values whose names look like secrets are hidden then.
+/// Two prefixes are compared by key and by field. Values whose names or modes suggest secrets are hidden then. The other
+/// forms print values as `kvs get` does, unless you pass --no-values.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -67,29 +68,43 @@ impl Diff {
         {
             return Ok(());
         }
-        if self.reveal.is_given() {
-            return Err(Failure::usage(
-                "--no-values and --show-secrets need two prefixes, or two keys and --recursive",
-            ));
-        }
         if let Some(at) = self.at {
             let print = async |key: &str| self.print_since(&client, key, at).await;
             return past::each_known_difference(&client, key.trim_end_matches('/'), at, print)
                 .await;
         }
         let (before, after) = if let Some(other) = &self.other {
-            (DiffSide::read(&client, key).await?, DiffSide::read(&client, other).await?)
+            let (first, second) = (read(&client, key).await?, read(&client, other).await?);
+            if self.hides_values() {
+                return self.print_fields(other, [Some(&first), Some(&second)]);
+            }
+            (DiffSide::new(key, &first)?, DiffSide::new(other, &second)?)
         } else {
             let current = client.get(key).await?;
             let version =
                 version_or_previous(self.revision.as_ref(), &client, &self.remote, key).await?;
             let old = client.get_revision(key, version).await?;
+            if self.hides_values() {
+                return self.print_fields(key, [Some(&old), Some(&current)]);
+            }
             (DiffSide::version(key, &old)?, DiffSide::version(key, &current)?)
         };
         if self.remote.json {
             return output::json(&serde_json::json!({ "equal": before.text == after.text }));
         }
         print_diff(&before, &after)
+    }
+
+    fn hides_values(&self) -> bool {
+        self.reveal.reveal() == Reveal::Nothing
+    }
+
+    /// Prints which fields differ, without their values.
+    fn print_fields(&self, key: &str, sides: [Option<&Stored>; 2]) -> CommandResult {
+        match sides.map(|side| side.map(|stored| &stored.value)) {
+            [Some(one), Some(other)] if self.at.is_none() && is_same(one, other) => Ok(()),
+            values => KeyChange::new("", key, values, Reveal::Nothing).print(self.remote.json),
+        }
     }
 
     /// Returns false if the arguments are rather two keys, of which one may be missing.
@@ -121,7 +136,10 @@ impl Diff {
                 values.get(&deploy::below(prefix, name)).map(|item| &item.value)
             });
             if !matches!(values, [Some(one), Some(other)] if is_same(one, other)) {
-                let reveal = self.reveal.reveal().within(first);
+                let mut reveal = self.reveal.reveal().within(first);
+                for prefix in [first, second] {
+                    reveal = deploy::by_mode(client, &deploy::below(prefix, name), reveal).await;
+                }
                 KeyChange::new(second, &deploy::below(second, name), values, reveal)
                     .print(self.remote.json)?;
             }
@@ -140,6 +158,9 @@ impl Diff {
             stored => stored.map(Some),
         };
         let (before, after) = (read(&client.at(at)).await?, read(client).await?);
+        if self.hides_values() {
+            return self.print_fields(key, [before.as_ref(), after.as_ref()]);
+        }
         if self.remote.json {
             return output::json(&Difference { key, before, after });
         }
@@ -158,6 +179,11 @@ impl Diff {
         }
         print_diff(&before, &after)
     }
+}
+
+/// One of two keys. An error says which.
+async fn read(client: &Client, key: &str) -> Result<Stored, Failure> {
+    client.get(key).await.map_err(|error| Failure::for_key(key, error))
 }
 
 fn print_diff(before: &DiffSide, after: &DiffSide) -> CommandResult {
@@ -191,11 +217,6 @@ impl DiffSide {
             }
         };
         Ok(Self { name: name.to_owned(), text })
-    }
-
-    /// One of two keys. An error says which.
-    async fn read(client: &Client, key: &str) -> Result<Self, Failure> {
-        Self::new(key, &client.get(key).await.map_err(|error| Failure::for_key(key, error))?)
     }
 
     fn version(key: &str, stored: &Stored) -> Result<Self, Failure> {

@@ -31,6 +31,7 @@ export function containsSecret(text: string): boolean {
   for (const [, word = "", sign] of text.matchAll(NAMES)) {
     // Kubernetes writes variables as `name: DB_PASSWORD`, with the value in another field.
     if ((sign !== undefined || previous === "name") && isSecretName(word)) return true;
+    if (previous === "kind" && word === "Secret") return true;
     previous = word;
   }
   return text.includes("PRIVATE KEY-----") || URL_WITH_PASSWORD.test(text) || linesOf(text).some(isSecretLine);

@@ -17,6 +17,7 @@ test("secrets are found within text of any format", () => {
     "[secrets]\ndb = 'x'",
     "<password>x</password>",
     "- name: DB_PASSWORD\n  value: x",
+    "kind: Secret\ndata: {admin: x}",
     "postgres://ann:x@db/shop",
     "-----BEGIN RSA PRIVATE KEY-----",
   ];

@@ -91,7 +91,7 @@ async fn had_values(client: &Client, prefix: &str, key: &str) -> Result<bool, Cl
     Ok(false)
 }
 
-/// Recorded changes as they are shown. A value counts as a secret if its mode hides it from other users, or cannot be read.
+/// Recorded changes as they are shown.
 pub(super) async fn masked<'a>(
     client: &Client,
     prefix: &'a str,
@@ -99,10 +99,33 @@ pub(super) async fn masked<'a>(
     reveal: Reveal,
 ) -> Vec<KeyChange<'a>> {
     let mask = |change: &'a DeploymentChange| async move {
-        let is_hidden = reveal == Reveal::ExceptSecrets && !is_public(client, &change.key).await;
-        KeyChange::of_record(prefix, change, if is_hidden { Reveal::Nothing } else { reveal })
+        KeyChange::of_record(prefix, change, by_mode(client, &change.key, reveal).await)
     };
     stream::iter(changes).map(mask).buffered(CONCURRENCY).collect().await
+}
+
+/// Planned changes as they are shown. The modes of the manifest count too.
+pub(super) async fn masked_plan<'a>(
+    client: &Client,
+    plan: &Plan<'a>,
+    reveal: Reveal,
+) -> Vec<KeyChange<'a>> {
+    let masking = stream::iter(&plan.changes).enumerate().map(|(at, change)| async move {
+        // A longer plan is refused, and is not worth a request for each key.
+        let is_hidden = reveal == Reveal::ExceptSecrets
+            && (at >= MAX_ATOMIC_KEYS || plan.is_private(change.key));
+        let reveal =
+            if is_hidden { Reveal::Nothing } else { by_mode(client, change.key, reveal).await };
+        let values = [change.before.map(|item| &item.value), change.after];
+        KeyChange::new(plan.prefix(), change.key, values, reveal)
+    });
+    masking.buffered(CONCURRENCY).collect().await
+}
+
+/// A value counts as a secret if its mode hides it from other users, or cannot be read.
+pub(crate) async fn by_mode(client: &Client, key: &str, reveal: Reveal) -> Reveal {
+    let is_hidden = reveal == Reveal::ExceptSecrets && !is_public(client, key).await;
+    if is_hidden { Reveal::Nothing } else { reveal }
 }
 
 async fn is_public(client: &Client, key: &str) -> bool {

@@ -2,7 +2,7 @@
 
 /// `kvs plan --exit-code` has found differences.
 pub(super) const DIFFERS: u8 = 4;
-/// The deployment was written, but nodes or edges have not confirmed it.
+/// The deployment was written, but nodes, edges or its check have not confirmed it.
 pub(super) const UNCONFIRMED: u8 = 5;
 /// A check has failed, and all stages of the rollout were undone.
 pub(super) const UNDONE: u8 = 6;

@@ -1,6 +1,6 @@
 //! Finds deployments by their prefix and the beginning of their id.
 
-use kvs_client::{Client, ClientError, Deployment, ErrorCode, PageOptions};
+use kvs_client::{Client, ClientError, Deployment, DeploymentState, ErrorCode, PageOptions};
 
 use super::state::managed_prefixes;
 use super::writer::Writer;
@@ -9,6 +9,8 @@ use crate::Failure;
 /// As for other ids, these are at least four characters after `d-`.
 const MIN_LENGTH: usize = 6;
 const MAX_LENGTH: usize = 64;
+/// How many deployments are searched for the origin of restored values. A node may list no more.
+const SEARCHED: usize = 100;
 
 /// Whether a deployment can have this id.
 pub(crate) fn is_id(text: &str) -> bool {
@@ -33,6 +35,27 @@ pub(super) async fn list(
             return Ok(found);
         }
     }
+}
+
+/// Whether its check has not ended, or has failed without an undo.
+pub(super) const fn is_unchecked(deployment: &Deployment) -> bool {
+    matches!(deployment.state, DeploymentState::Checking | DeploymentState::Failed)
+}
+
+/// Follows undos back to the deployment that has written the values of this one, and returns it if it is unchecked. A
+/// rollback ends the search, since a person has chosen its values.
+pub(super) async fn unchecked_origin(
+    client: &Client,
+    deployment: Option<&Deployment>,
+) -> Result<Option<Deployment>, ClientError> {
+    let undoes_previous = |it: &Deployment| it.undoes.is_some() && it.undoes == it.previous;
+    let listed = match deployment.filter(|it| undoes_previous(it)) {
+        Some(undo) => list(client, &undo.prefix, SEARCHED, |it| it.prefix == undo.prefix).await?,
+        None => Vec::new(),
+    };
+    let previous = |of: &Deployment| listed.iter().find(|it| Some(&it.id) == of.previous.as_ref());
+    let chain = std::iter::successors(deployment, |undo| previous(previous(undo)?));
+    Ok(chain.take(SEARCHED).find(|it| !undoes_previous(it)).filter(|it| is_unchecked(it)).cloned())
 }
 
 impl Writer<'_> {

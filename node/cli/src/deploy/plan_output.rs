@@ -1,11 +1,12 @@
 //! Prints the plans of all stages.
 
-use kvs_client::{ChangeAction, Value};
+use kvs_client::{ChangeAction, Client, Value};
 use kvs_config::Duration;
 use kvs_system::text::escaped;
 use serde::Serialize;
 use serde_json::value::RawValue;
 
+use super::access::masked_plan;
 use super::changes::{KeyChange, Totals, entry, name};
 use super::plan::{Plan, RetentionChange};
 use super::target::Mode;
@@ -40,12 +41,17 @@ enum Setting<'a> {
     },
 }
 
-pub(super) fn print(plans: &[Plan<'_>], reveal: Reveal, is_json: bool) -> CommandResult {
+pub(super) async fn print(
+    client: &Client,
+    plans: &[Plan<'_>],
+    reveal: Reveal,
+    is_json: bool,
+) -> CommandResult {
     let mut totals = Totals::default();
     // Stages with the same lines share them.
     let mut groups: Vec<(Vec<&str>, Vec<String>)> = Vec::new();
     for plan in plans.iter().filter(|plan| !plan.is_empty()) {
-        let (keys, settings) = (keys(plan, reveal), settings(plan, reveal));
+        let (keys, settings) = (masked_plan(client, plan, reveal).await, settings(plan, reveal));
         for change in &keys {
             totals.add(change.action());
         }
@@ -69,19 +75,6 @@ pub(super) fn print(plans: &[Plan<'_>], reveal: Reveal, is_json: bool) -> Comman
         output::line(format_args!("{}\n{}", escaped(&prefixes.join(", ")), lines.join("\n")))?;
     }
     totals.print(is_json)
-}
-
-fn keys<'a>(plan: &Plan<'a>, reveal: Reveal) -> Vec<KeyChange<'a>> {
-    let changes = plan.changes.iter().map(|change| {
-        let is_hidden = reveal == Reveal::ExceptSecrets && plan.is_private(change.key);
-        KeyChange::new(
-            plan.prefix(),
-            change.key,
-            [change.before.map(|item| &item.value), change.after],
-            if is_hidden { Reveal::Nothing } else { reveal },
-        )
-    });
-    changes.collect()
 }
 
 fn settings<'a>(plan: &Plan<'a>, reveal: Reveal) -> Vec<Setting<'a>> {

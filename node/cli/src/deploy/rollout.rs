@@ -10,7 +10,7 @@ use super::interruption::Interruption;
 use super::plan::{Plan, guarding};
 use super::progress::Event;
 use super::writer::{Writer, new_id};
-use crate::{CommandResult, Failure};
+use crate::{CommandResult, Failure, output};
 
 #[derive(Debug)]
 pub(super) struct Rollout<'a> {
@@ -49,12 +49,26 @@ impl<'a> Rollout<'a> {
             }
             return Err(failure);
         }
-        for plan in self.plans {
-            self.writer.relax(plan).await.map_err(|failure| {
-                let reason =
-                    format!("all values were written, but {failure}; run the command again");
-                Failure::with_code(reason, exit::UNKNOWN)
-            })?;
+        for plan in self.plans.iter().filter(|_| self.check.is_some()) {
+            self.relax(plan).await?;
+        }
+        Ok(())
+    }
+
+    /// Sets what an undo could not take back. Only a check is a reason to delay that.
+    async fn relax(&self, plan: &Plan<'_>) -> CommandResult {
+        self.writer.relax(plan).await.map_err(|failure| {
+            let prefix = plan.prefix();
+            let reason = format!(
+                "the values of {prefix} were written, but {failure}; run the command again"
+            );
+            Failure::with_code(reason, exit::UNKNOWN)
+        })?;
+        for change in plan.modes.iter().filter(|_| plan.state.has_edges) {
+            let key = change.key;
+            output::notice(format_args!(
+                "edges follow the mode of {key} within a minute, and do not confirm that"
+            ));
         }
         Ok(())
     }
@@ -90,16 +104,19 @@ impl<'a> Rollout<'a> {
             // A check needs a deployment, whose delivery it follows.
             (_, None) if guards => self.write(plan, rollout, written).await?,
             (_, Some(current)) if guards || self.check.is_some() && plan.is_restored() => {
-                return self.check_unchanged(current, written).await;
+                return self.check_unchanged(plan, current, written).await;
             }
             (_, None) => return Ok(()),
             // An earlier run may have ended before the delivery.
             (_, Some(current)) => return self.wait(current, written).await,
         };
         written.push((plan, deployment.clone()));
+        if self.check.is_none() {
+            self.relax(plan).await.map_err(Stop::Leave)?;
+        }
         self.wait(&deployment, written).await?;
         match self.check {
-            Some(check) => self.run_check(check, &deployment).await,
+            Some(check) => self.run_check(check, &deployment, Some(&deployment)).await,
             None => Ok(()),
         }
     }
@@ -107,12 +124,13 @@ impl<'a> Rollout<'a> {
     /// A failure undoes the stages before this one, which has nothing to undo itself.
     async fn check_unchanged(
         &self,
+        plan: &Plan<'_>,
         current: &Deployment,
         written: &Written<'_>,
     ) -> Result<(), Stop> {
         let Some(check) = self.check else { return Ok(()) };
         self.wait(current, written).await?;
-        self.run_check(check, current).await.map_err(|stop| {
+        self.run_check(check, current, plan.state.unchecked_origin.as_ref()).await.map_err(|stop| {
             let Stop::Undo(reason) = stop else { return stop };
             let reason =
                 format!("{reason}\n{} had these values already, and keeps them.", current.prefix);
@@ -174,7 +192,13 @@ impl<'a> Rollout<'a> {
         self.check.is_some() && !written.is_empty()
     }
 
-    async fn run_check(&self, check: &Check, deployment: &Deployment) -> Result<(), Stop> {
+    /// `unchecked` is the deployment that has written the values, unless it has passed a check already.
+    async fn run_check(
+        &self,
+        check: &Check,
+        deployment: &Deployment,
+        unchecked: Option<&Deployment>,
+    ) -> Result<(), Stop> {
         let (Deployment { prefix, id, .. }, start) = (deployment, Instant::now());
         let result = check.repeat(deployment, &self.interruption).await;
         let seconds = start.elapsed().as_secs();
@@ -182,7 +206,7 @@ impl<'a> Rollout<'a> {
             self.writer.report(prefix, &Event::CheckFailed { id, seconds });
             return Err(Stop::Undo(reason));
         }
-        self.record_pass(deployment).await.map_err(|failure| {
+        self.record_pass(deployment, unchecked).await.map_err(|failure| {
             let status = self.writer.command("status", prefix);
             let reason =
                 format!("{prefix}: the check of {id} has passed, but {failure}; see: {status}");
@@ -195,16 +219,15 @@ impl<'a> Rollout<'a> {
     /// If a person has repaired the stage during its check, the next stage must not get the values that needed it.
     async fn record_pass(
         &self,
-        Deployment { prefix, id, state, .. }: &Deployment,
+        Deployment { prefix, id, .. }: &Deployment,
+        unchecked: Option<&Deployment>,
     ) -> CommandResult {
         let (writer, client) = (self.writer, self.writer.client);
         let now = writer.repeat(async || client.delivery(prefix, Some(id), true).await).await?;
         if now.current.as_ref() != Some(id) || now.drifted == Some(true) {
             return Err(Failure::new("the prefix was changed meanwhile, so that proves nothing"));
         }
-        if *state == DeploymentState::Applied {
-            return Ok(());
-        }
+        let Some(Deployment { id, .. }) = unchecked else { return Ok(()) };
         writer
             .repeat(async || {
                 client.set_deployment_state(prefix, id, DeploymentState::Applied).await
@@ -219,7 +242,8 @@ impl<'a> Rollout<'a> {
             let (prefix, list) = (plan.prefix(), self.writer.command("list", plan.prefix()));
             if !self.writer.undo_stage(plan, deployment).await {
                 kept.push(format!("The undo has failed for {prefix}; see: {list}"));
-            } else if let Some(earlier) = plan.state.unchecked().filter(|it| it.id != deployment.id)
+            } else if let Some(earlier) =
+                plan.state.unchecked_origin.as_ref().filter(|it| it.id != deployment.id)
             {
                 // It may have been in use for weeks, so a person decides.
                 kept.push(format!(

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use futures_util::TryStreamExt as _;
 use kvs_client::{
-    Client, ClientError, Deployment, DeploymentState, ErrorCode, NodeDelivery, PageOptions,
-    TreeItem, TreeOptions,
+    Client, ClientError, Deployment, ErrorCode, NodeDelivery, PageOptions, TreeItem, TreeOptions,
 };
 use kvs_config::Duration;
 use kvs_types::{Key, Mode, Right, ScopeSet};
 use serde_json::value::RawValue;
 
+use super::lookup;
 use super::target::{Stage, name_below};
 
 pub(crate) type Values = BTreeMap<String, TreeItem>;
@@ -21,13 +21,16 @@ pub(super) struct State {
     pub(super) read_at: u64,
     pub(super) current: Option<Deployment>,
     pub(super) values: Values,
-    /// Whether the values differ from those of the current deployment.
+    /// Whether the values differ from those of the current deployment, or have none.
     pub(super) has_drifted: bool,
+    /// The deployment that has written the present values, if it has not passed its check.
+    pub(super) unchecked_origin: Option<Deployment>,
     /// Whether the prefix has, or may have, keys that `values` lacks.
     pub(super) has_hidden: bool,
     /// The prefixes above and below it that have a current deployment.
     pub(super) nested: Vec<String>,
     pub(super) nodes: Vec<NodeDelivery>,
+    pub(super) has_edges: bool,
     /// All schemas that can apply to its keys, by pattern.
     pub(super) schemas: BTreeMap<String, Box<RawValue>>,
     /// The retention periods of the prefix and of those above it.
@@ -69,14 +72,18 @@ impl State {
         for key in stage.modes.keys() {
             modes.insert(key.clone(), mode(client, key).await?);
         }
+        let (current, values) = (delivery.deployment, values(client, prefix).await?);
         Ok(Self {
             read_at: delivery.now,
-            current: delivery.deployment,
-            values: values(client, prefix).await?,
-            has_drifted: delivery.drifted == Some(true),
+            // Without a deployment, nothing would keep one of a wider prefix from deleting the values.
+            has_drifted: delivery.drifted == Some(true) || current.is_none() && !values.is_empty(),
+            unchecked_origin: lookup::unchecked_origin(client, current.as_ref()).await?,
+            current,
+            values,
             has_hidden: client.has_hidden(prefix).await? != Some(false),
             nested,
             nodes: delivery.nodes,
+            has_edges: !delivery.edges.is_empty(),
             schemas: schemas(client, prefix).await?,
             retentions: retentions(client, prefix).await?,
             modes,
@@ -85,8 +92,7 @@ impl State {
 
     /// The current deployment, if its check has not ended or has failed without an undo.
     pub(super) fn unchecked(&self) -> Option<&Deployment> {
-        let current = self.current.as_ref();
-        current.filter(|it| matches!(it.state, DeploymentState::Checking | DeploymentState::Failed))
+        self.current.as_ref().filter(|it| lookup::is_unchecked(it))
     }
 
     /// Whether the caller sees a value at or below the key.

@@ -5,7 +5,7 @@ use kvs_system::text::escaped;
 
 use super::delivery::{self, Count, Share};
 use super::writer::Writer;
-use super::{exit, records};
+use super::{exit, lookup, records};
 use crate::output::{self, Table};
 use crate::{CommandResult, Failure};
 
@@ -36,12 +36,26 @@ pub(super) async fn run(writer: Writer<'_>, deployment: &Deployment) -> CommandR
             Err(Failure::new(format!("the check of {id} has failed, and it was not undone")))
         }
         DeploymentState::Undone => Err(Failure::new(format!("{id} was undone"))),
-        _ if options.wait.unwrap_or(Share::ALL).is_reached(&found) => Ok(()),
+        _ if options.wait.unwrap_or(Share::ALL).is_reached(&found) => {
+            expect_checked(writer, deployment).await
+        }
         _ => Err(Failure::with_code(
             format!("not all nodes and edges have confirmed {id}"),
             exit::UNCONFIRMED,
         )),
     }
+}
+
+async fn expect_checked(writer: Writer<'_>, deployment: &Deployment) -> CommandResult {
+    let Some(origin) = lookup::unchecked_origin(writer.client, Some(deployment)).await? else {
+        return Ok(());
+    };
+    let reason = format!(
+        "the values of {} have not passed their check; unless their job still runs, repeat it, or choose a rollback from: {}",
+        origin.id,
+        writer.command("list", &origin.prefix)
+    );
+    Err(Failure::with_code(reason, exit::UNCONFIRMED))
 }
 
 fn print(Deployment { prefix, id, state, .. }: &Deployment, found: &Delivery) -> CommandResult {

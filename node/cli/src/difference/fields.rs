@@ -66,6 +66,9 @@ impl<'a> Node<'a> {
     /// What may be revealed of this node. In `{"name": "DB_PASSWORD", "value": …}`, the name of the secret is a value.
     fn reveal(&self, reveal: Reveal) -> Reveal {
         match self {
+            Self::Object(members) if matches!(members.get("kind"), Some(Self::Leaf(kind)) if kind == r#""Secret""#) => {
+                reveal.within("Secret")
+            }
             Self::Object(members) if members.contains_key("value") => match members.get("name") {
                 Some(Self::Leaf(name)) => reveal.within(name),
                 _ => reveal,

@@ -35,6 +35,7 @@ impl Reveal {
             || line.split_once("name: ").is_some_and(|(_, name)| looks_secret(name))
             || hosts.any(|host| host.split_once('@').is_some_and(|(user, _)| user.contains(':')))
             || line.contains("PRIVATE KEY-----")
+            || line.contains("kind: Secret")
             || has_secret_without_sign(line);
         if has_secret { Self::Nothing } else { self }
     }

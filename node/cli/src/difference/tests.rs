@@ -91,6 +91,8 @@ fn secrets_are_hidden_wherever_they_are() {
         ("a", json(r#"{"env":[{"name":"API_KEY","value":"s3cr3t"}]}"#)),
         ("a", json(r#"{"url":"postgres://ann:s3cr3t@db/a"}"#)),
         ("a", typed("application/yaml", "token: s3cr3t")),
+        ("a", typed("application/yaml", "kind: Secret\ndata: {admin: s3cr3t}")),
+        ("a", plain("admin: s3cr3t\nkind: Secret")),
         ("a", plain("A=1\nPASSWORD=s3cr3t")),
         ("a", plain("-----BEGIN PRIVATE KEY-----\ns3cr3t")),
     ] {

@@ -43,8 +43,9 @@ export function fieldsOf(root: Tree): Map<string, Field> {
 
 const step = (name: string) => (/^[\p{L}\d_-]+$/u.test(name) ? `.${name}` : `[${JSON.stringify(name)}]`);
 
-/** In `{name: DB_PASSWORD, value: …}`, the value is named by the field beside it. */
+/** In `{name: DB_PASSWORD, value: …}`, the value is named by the field beside it, as are those of `kind: Secret`. */
 function nameIn(fields: Map<string, Tree>, name: string): string {
+  if (/^"?Secret"?$/.test(String(fields.get("kind")))) return "Secret";
   const given = name === "value" ? fields.get("name") : undefined;
   return typeof given === "string" ? given : name;
 }

@@ -230,8 +230,12 @@ fn an_undo_that_returns_to_unchecked_values_says_so_and_they_are_checked_again()
     shop.write([("tax", "190")]);
     shop.check(r#""$PROGRAM" put shop/tax 191"#, "--under shop").code(7);
     let unchecked = format!("back at {}, which has not passed its check", shop.current());
-    prints(&shop.check("false", "--under shop").code(7), [&unchecked]);
+    for _retry in 0..3 {
+        prints(&shop.check("false", "--under shop").code(7), [&unchecked]);
+    }
+    prints(&shop.kvs("deployment status shop").code(5), ["have not passed their check"]);
     shop.write([("tax", "191")]);
     prints(&shop.check("false", "--under shop").code(1), ["had these values already"]);
     shop.check("true", "--under shop").success();
+    shop.run("deployment status shop");
 }

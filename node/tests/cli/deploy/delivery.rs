@@ -28,7 +28,7 @@ fn a_node_that_is_down_is_named_until_it_has_confirmed() {
     shop.write([("tax", "8")]);
     prints(&shop.apply("--check false --timeout 0s").code(5), ["Nothing was undone"]);
     shop.machine.run(["start", "node2"]);
-    prints(&shop.kvs("deployment status shop --wait").success(), ["checking", "2/2"]);
+    prints(&shop.kvs("deployment status shop --wait").code(5), ["checking", "2/2"]);
     shop.apply("--check false").code(6);
     assert_eq!(shop.get("shop/tax"), "7");
 }
@@ -105,4 +105,14 @@ async fn separated_sites_need_an_option_except_for_undoing_and_their_merge_is_re
     prints(&waiting.code(1), [&format!("without knowing of {overtaken}")]);
     fra.apply("--wait").success();
     iad.run("deployment status shop --wait");
+}
+
+#[test]
+fn a_missing_confirmation_does_not_hold_back_a_wider_mode() {
+    let shop = two_nodes();
+    shop.run("chmod cdwr-------- shop/tax");
+    shop.machine.run(["stop", "node2"]);
+    shop.write([("kvs-apply.yaml", "modes: {tax: cdwr-------r}")]);
+    shop.apply("--allow-wider-access --wait --timeout 0s").code(5);
+    prints(&shop.kvs("stat shop/tax"), ["cdwr-------r"]);
 }

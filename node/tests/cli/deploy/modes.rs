@@ -60,3 +60,22 @@ fn a_mode_or_schema_without_a_key_is_reported() {
         }
     }
 }
+
+#[test]
+fn plans_and_diffs_follow_the_modes_on_the_node_and_every_diff_can_omit_values() {
+    let shop = Shop::applied();
+    shop.run("chmod cdwr-------- shop/tax");
+    shop.run("put shop/tax s3cr3t --text");
+    shop.run("put other/tax 1");
+    for line in [
+        "plan config --under shop",
+        "diff shop other",
+        "diff other shop",
+        "diff shop/tax --no-values",
+        "diff shop/tax other/tax --no-values",
+        "diff shop --at 2026-01-01T00:00:00Z --no-values --json",
+    ] {
+        let shown = shop.run(line);
+        assert!(shown.contains("tax") && !shown.contains("s3cr3t"), "{line}: {shown}");
+    }
+}

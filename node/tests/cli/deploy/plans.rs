@@ -373,3 +373,14 @@ fn records_hide_private_keys_and_the_secrets_of_embedded_files() {
         assert!(shop.run(&format!("{line} --show-secrets")).contains("hunter"));
     }
 }
+
+#[test]
+fn a_folder_that_moves_to_a_deployment_of_its_own_is_safe_from_the_earlier_one() {
+    let shop = Shop::applied();
+    shop.write([("pay/fee", "1")]);
+    shop.apply("").success();
+    shop.run("deployment release shop --yes");
+    shop.run("apply config/pay --under shop/pay --yes");
+    shop.remove("pay/fee");
+    prints(&shop.apply("").code(1), ["overlaps shop/pay"]);
+}
