@@ -139,6 +139,9 @@ pub struct Report {
     /// `None` from release 0.2.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub known: Option<Known>,
+    /// [`Welcome::received`] for its previous report, unless a request has failed since. A later one is of a clone.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub after: Option<UnixMillis>,
     /// Only after a change, or if the hub lacks it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub profile: Option<Profile>,

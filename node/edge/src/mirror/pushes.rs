@@ -22,7 +22,8 @@ const WENT_BACK: &str = "this edge went back to an earlier state of its disk: la
 const LATE_PUSH: Duration = Duration::from_hours(1);
 /// For how long after its last push a clone is an error.
 const CLONE_WARNING: Duration = Duration::from_mins(10);
-const CLONED: &str = "a second writer, such as a clone of this edge, pushes under its name";
+const CLONED: &str = "a second writer, such as a clone of this edge, pushes under its name; stop that one, or \
+                      join it under another name";
 
 /// What an edge knows of its pushes at the hub.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

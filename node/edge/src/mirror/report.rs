@@ -29,6 +29,8 @@ pub(super) struct Reported {
     sent: Duration,
     /// [`Welcome::received`].
     pub(super) at: Option<UnixMillis>,
+    /// The same, until another report is sent. The hub may save one whose answer is lost.
+    last_attempt: Option<UnixMillis>,
     /// The profile that the hub has.
     profile: Option<Profile>,
     is_reassigned: bool,
@@ -68,6 +70,7 @@ impl<H: Host> Mirror<H> {
             is_current: error.is_some() && self.is_current(),
             error,
             known: Some(Known(self.state.grants.stamp, stamp(&profile), self.state.pushes.receipt)),
+            after: self.reported.as_mut().and_then(|last| last.last_attempt.take()),
             profile: has_new_profile.then(|| profile.clone()),
             ..self.host.report(&self.state).await?
         };
@@ -90,6 +93,7 @@ impl<H: Host> Mirror<H> {
             due: if has_news { uptime } else { uptime + interval },
             sent: uptime,
             at: hub.received,
+            last_attempt: hub.received,
             profile: (has_new_profile || !hub.lacks_profile).then_some(profile),
             is_reassigned: false,
             max_value: hub.max_value,

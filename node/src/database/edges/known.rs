@@ -51,6 +51,8 @@ pub struct KnownEdges {
 pub struct Received {
     pub report: Report,
     pub current_at: Option<UnixMillis>,
+    /// [`StoredReport::interleaved`].
+    pub interleaved: Vec<UnixMillis>,
     pub at: UnixMillis,
     /// Whether it is known to have gone to a node whose release takes no confirmations of deployments.
     pub is_of_old_node: bool,
@@ -168,12 +170,13 @@ impl KnownEdges {
         stored: StoredReport,
         version: &Version,
     ) {
-        let (StoredReport { mut report, current_at }, at) = (stored, version.timestamp.millis());
+        let (StoredReport { mut report, current_at, interleaved }, at) =
+            (stored, version.timestamp.millis());
         // Release 0.2 has not stored it.
         let implied = (current_at.is_none() && report.error.is_none()).then_some(at);
         let is_of_old_node = recover_confirms(&mut report) || implied.is_some();
         let (current_at, expires) = (current_at.or(implied), version.expires_at);
-        let received = Received { report, current_at, at, is_of_old_node, expires };
+        let received = Received { report, current_at, interleaved, at, is_of_old_node, expires };
         let reports = self.reports.entry(user).or_default();
         if reports.insert(machine, received).is_none() {
             reports.retain(|machine, other| {

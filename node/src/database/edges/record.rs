@@ -51,6 +51,9 @@ pub struct StoredReport {
     pub report: Report,
     /// When the edge last reported that its pulled prefixes were up to date.
     pub current_at: Option<UnixMillis>,
+    /// The last two times at which another copy of its store had reported in between, the latest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub interleaved: Vec<UnixMillis>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

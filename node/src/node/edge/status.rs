@@ -17,6 +17,8 @@ use crate::storage::caller::Caller;
 
 const NO_INVITATION: &str = "this node has no invitation (`edge_file`); run `kvs edge join`, or \
                              `kvs edge leave` to make the pulled prefixes writable";
+const CLONED: &str = "several copies of its disk have reported within eleven minutes, so none can confirm for the others; \
+                      stop the clones, or join each under a name of its own";
 
 /// An edge of this hub, or one of the machines that share an invitation.
 #[derive(Clone, Copy)]
@@ -101,6 +103,12 @@ impl ListedEdge<'_> {
         self.last?.tag(self.user.id, self.terms)
     }
 
+    /// A single report in between may be one of its own that was delayed.
+    pub(crate) fn clone_error(&self) -> Option<&'static str> {
+        let earlier = self.last?.interleaved.get(1)?;
+        (self.now.timestamp.since(*earlier) < SILENT_AFTER).then_some(CLONED)
+    }
+
     pub(crate) fn is_silent(&self) -> bool {
         self.last.is_some_and(|last| self.now.timestamp.since(last.at) > SILENT_AFTER)
     }
@@ -126,7 +134,7 @@ fn describe(edge: &ListedEdge<'_>) -> Edge {
         _ if user.disabled => "disabled",
         None => "invited",
         Some(_) if edge.is_silent() => "silent",
-        Some(last) if last.report.error.is_some() => "failing",
+        Some(last) if last.report.error.is_some() || edge.clone_error().is_some() => "failing",
         Some(_) if is_outdated => "updating",
         Some(_) => "ok",
     };
@@ -139,7 +147,7 @@ fn describe(edge: &ListedEdge<'_>) -> Edge {
         push: grant.push.clone(),
         last_contact: last.map(|last| time(last.at)),
         pending_writes: report.pending_writes,
-        error: report.error,
+        error: report.error.or_else(|| edge.clone_error().map(str::to_owned)),
         events: report.events,
         version: version.or_else(|| profile?.version.clone()),
         mirrored: profile.map(mirrored),

@@ -26,11 +26,12 @@ pub(super) fn deliveries(
             return;
         }
         // An edge that has changed nodes is in the receipts of both.
-        let tag = edge.tag();
+        let tag = edge.tag().filter(|_| edge.clone_error().is_none());
         let ids = || tag.into_iter().flat_map(|tag| deployed.confirmed_by(tag, &members));
         let delivered = ids().any(|id| sufficient.contains(id));
         let newest = ids().min_by_key(|id| ages.get(id).copied().unwrap_or(usize::MAX));
-        let reason = reason(&edge, prefix.as_str(), newest.is_some());
+        let reason =
+            edge.clone_error().or_else(|| reason(&edge, prefix.as_str(), newest.is_some()));
         edges.push(EdgeDelivery {
             name: edge.user.name.to_string(),
             machine: edge.machine(),

@@ -97,10 +97,15 @@ fn complete(edge: &InvitedCaller<'_>, mut report: Report, last: Option<Received>
     let is_current = report.error.is_none() || report.is_current;
     let current_at = is_current.then(|| edge.context.database().times().timestamp);
     let current_at = current_at.or(last.as_ref().and_then(|last| last.current_at));
+    let mut interleaved = last.as_ref().map(|last| last.interleaved.clone()).unwrap_or_default();
+    if last.as_ref().zip(report.after).is_some_and(|(last, own)| last.at > own) {
+        interleaved.insert(0, edge.context.database().times().timestamp);
+        interleaved.truncate(2);
+    }
     let profile_stamp = |report: &Report| report.known.map(|Known(_, profile, _)| profile);
     let unchanged = last.filter(|last| profile_stamp(&last.report) == profile_stamp(&report));
     report.profile = report.profile.or(unchanged.and_then(|last| last.report.profile));
-    StoredReport { report, current_at }
+    StoredReport { report, current_at, interleaved }
 }
 
 /// The other records that a report changes.
@@ -139,7 +144,7 @@ pub(crate) async fn note_followed(
 ) -> Result<(), Error> {
     let _turn = edge.turn().await;
     let last = edge.last_report(None).filter(|last| last.report.known.is_none());
-    let Some(Received { mut report, current_at, .. }) = last else { return Ok(()) };
+    let Some(Received { mut report, current_at, interleaved, .. }) = last else { return Ok(()) };
     let (push, pull) = prefixes.iter().cloned().partition(|prefix| edge.pushes(prefix));
     let profile = Profile {
         grant: Grant { pull, push, shared: false },
@@ -151,7 +156,7 @@ pub(crate) async fn note_followed(
         return Ok(());
     }
     report.profile = Some(profile);
-    let stored = StoredReport { report, current_at };
+    let stored = StoredReport { report, current_at, interleaved };
     super::save(edge.context, &[EdgeRecord::Report(edge.user, None, stored.into())]).await
 }
 

@@ -287,3 +287,27 @@ async fn an_edge_that_has_reported_to_an_old_hub_confirms_after_its_upgrade() {
     let edges = until_confirmed(&hub.root, &[("shop", Some("d-1"))]).await;
     assert_eq!(edges[0].reason, None);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_clone_that_only_pulls_is_reported_and_does_not_confirm_for_its_original() {
+    let hub = Hub::start("").await;
+    let home = hub.site.home(2, &hub.invite("shop --pull catalog"));
+    start_edge(&home).await.stop().await;
+    let copy = home.copied("copy", hub.site.home(3, "").address());
+    let (original, clone) = (start_edge(&home).await, start_edge(&copy).await);
+    // A change makes both report, which they otherwise do every five minutes.
+    for prefix in ["a", "b", "c"] {
+        hub.put(prefix, "1").await;
+        hub.run(&format!("edge update shop --add-pull {prefix}"));
+        for edge in [&original, &clone] {
+            until_value(&edge.client(), prefix, Some("1")).await;
+        }
+    }
+    hub.until_listed(|edge| edge.error.as_ref().is_some_and(|it| it.contains("clones"))).await;
+    original.stop().await;
+    deploy(&hub.root, "d-1", vec![put("a", "1")]).await;
+    clone.wait_for_value("catalog/a", "1").await;
+    assert!(has_reason(&until_confirmed(&hub.root, &[("shop", None)]).await[0], "clones"));
+    hub.clock.pass(12 * 60_000);
+    until_confirmed(&hub.root, &[("shop", Some("d-1"))]).await;
+}
