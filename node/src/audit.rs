@@ -19,7 +19,6 @@ use kvs_config::Settings;
 use kvs_core::audit::{Event, SignedTreeHead, Subject};
 use kvs_core::{TokenId, UnixMillis, UserId};
 use thiserror::Error;
-use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
@@ -194,8 +193,7 @@ impl Audit {
     /// Maintains the log until `shutdown`.
     pub async fn run(self: Arc<Self>, shutdown: CancellationToken) {
         let Some(log) = &self.log else { return };
-        let mut ticks = tokio::time::interval(SIGN_EVERY);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticks = kvs_system::time::ticks(SIGN_EVERY);
         while shutdown.run_until_cancelled(ticks.tick()).await.is_some() {
             let audit = self.clone();
             match tokio::task::spawn_blocking(move || audit.maintain()).await {

@@ -33,7 +33,6 @@ use kvs_core::UnixMillis;
 use kvs_core::causes::with_causes;
 use thiserror::Error;
 use tokio::runtime::Handle;
-use tokio::time::MissedTickBehavior;
 
 pub use archive::{DamageError, Progress};
 pub use catalog::{CatalogError, Found, find, unpack};
@@ -267,8 +266,7 @@ impl Backups {
 
     /// Runs the schedule until the node stops. `begin` calls [`Self::begin`] if the node may make a backup now.
     pub async fn run_schedule(self: Arc<Self>, database: Arc<Database>, begin: impl Fn() + Send) {
-        let mut ticks = tokio::time::interval(CHECK_EVERY);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticks = kvs_system::time::ticks(CHECK_EVERY);
         let last = self.find_last(&database).await.unwrap_or(database.identity().first_started);
         self.lock().timetable.resume(last, database.now());
         while database.lifecycle().ending_tasks().run_until_cancelled(ticks.tick()).await.is_some()

@@ -154,7 +154,7 @@ impl Node {
     }
 
     pub async fn wait_until_synced(&self) {
-        let mut ticks = tokio::time::interval(CHECK_INTERVAL);
+        let mut ticks = kvs_system::time::ticks(CHECK_INTERVAL);
         while self.cluster.get().is_none() && self.is_clustered {
             ticks.tick().await;
         }

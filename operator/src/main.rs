@@ -1,15 +1,17 @@
 //! Entry point: logging, signals and exit code.
 
-use std::io::{self, IsTerminal as _};
+use std::io::{self, IsTerminal as _, Write as _};
 use std::process::ExitCode;
 
 use clap::Parser as _;
 use kvs_operator::run::run;
 use kvs_operator::settings::Settings;
+use kvs_system::logging::Relay;
 use rustls::crypto::aws_lc_rs;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
 fn main() -> ExitCode {
     let settings = Settings::parse();
@@ -28,7 +30,11 @@ fn main() -> ExitCode {
 fn log(settings: &Settings) {
     let filter =
         EnvFilter::try_new(&settings.log).unwrap_or_else(|_malformed| EnvFilter::new("info"));
-    let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr);
+    let writer = match Relay::start(|line| io::stderr().write_all(line)) {
+        Ok(relay) => BoxMakeWriter::new(move || relay.clone()),
+        Err(_) => BoxMakeWriter::new(io::stderr),
+    };
+    let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(writer);
     let lines = lines.with_ansi(io::stderr().is_terminal());
     if settings.log_json { lines.json().init() } else { lines.init() }
 }

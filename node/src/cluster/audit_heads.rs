@@ -9,7 +9,6 @@ use kvs_core::NodeId;
 use kvs_core::audit::{Event, Subject};
 use kvs_network::failure_detector::FailureDetector;
 use kvs_network::peer::PeerRoute;
-use tokio::time::MissedTickBehavior;
 
 use crate::cluster::replication::PeerConnections;
 use crate::database::Database;
@@ -26,8 +25,7 @@ pub(super) async fn run(
     if !database.audit().is_on() {
         return;
     }
-    let mut ticks = tokio::time::interval(database.settings().sync_interval.into());
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut ticks = kvs_system::time::ticks(database.settings().sync_interval.into());
     loop {
         ticks.tick().await;
         let reachable: Vec<NodeId> =

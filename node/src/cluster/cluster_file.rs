@@ -111,7 +111,7 @@ pub(super) async fn request_from_seeds(
             database.lifecycle().fail(format!("the cluster file cannot be requested: {error}"));
         })
         .ok()?;
-    let mut ticks = tokio::time::interval(REQUEST_INTERVAL);
+    let mut ticks = kvs_system::time::ticks(REQUEST_INTERVAL);
     let settings = database.settings();
     let mut reported = settings.seed_nodes.clone();
     loop {

@@ -59,7 +59,7 @@ impl Discovery {
     pub(super) async fn run(mut self) {
         let mut events = self.failure_detector.events();
         let mut views = self.failure_detector.watch();
-        let mut repeat = tokio::time::interval(REPEAT_INTERVAL);
+        let mut repeat = kvs_system::time::ticks(REPEAT_INTERVAL);
         let end = self.database.lifecycle().ending_tasks().clone();
         let mut logged_seeds = Vec::new();
         loop {

@@ -6,7 +6,6 @@ use std::time::Duration;
 use kvs_core::Timestamp;
 use kvs_system::log_throttle::LogThrottle;
 use kvs_system::time::monotonic;
-use tokio::time::MissedTickBehavior;
 
 use super::Database;
 use crate::storage::local;
@@ -26,8 +25,7 @@ const PRUNE_PAUSE_FACTOR: u32 = 100;
 /// Keeps compactions within the free space, and frees the space of deleted data if that is much or the disk is full. Removes
 /// erased values from the files while there is room for that.
 pub(crate) async fn reclaim_space(database: Arc<Database>) {
-    let mut ticks = tokio::time::interval(RECLAIM_EVERY);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut ticks = kvs_system::time::ticks(RECLAIM_EVERY);
     while database.lifecycle().ending_tasks().run_until_cancelled(ticks.tick()).await.is_some() {
         let reclaiming = database.clone();
         let reclaim = move || {
@@ -135,7 +133,7 @@ async fn prune_all(database: &Database) -> Result<(), SubmitError> {
 /// Purges tombstones of a node without a cluster once they are older than `tombstone_retention`. No other node could
 /// bring the deleted keys back.
 pub(crate) async fn purge_without_cluster(database: Arc<Database>) {
-    let mut ticks = tokio::time::interval(PURGE_EVERY);
+    let mut ticks = kvs_system::time::ticks(PURGE_EVERY);
     loop {
         ticks.tick().await;
         match purge_alone(&database).await {

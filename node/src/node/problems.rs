@@ -45,6 +45,7 @@ const AREAS: &[fn(&Facts<'_>) -> Vec<Problem>] = &[
     facts::problems,
     files::problems,
     lifecycle::problems,
+    log::problems,
     memory::problems,
     peers::problems,
     progress::problems,

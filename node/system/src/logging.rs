@@ -2,20 +2,26 @@
 
 mod file;
 pub mod json;
+mod relay;
 
-use std::io::{self, IsTerminal as _};
+use std::io::{self, IsTerminal as _, Write as _};
+use std::sync::OnceLock;
 
 use kvs_config::{LogFormat, LogLevel};
 use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing_subscriber::fmt::MakeWriter as _;
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{Layer as _, Registry, reload};
 
 pub use self::file::LogFile;
+pub use self::relay::Relay;
 
 /// The prefix of the targets of our own crates.
 const OWN_TARGET: &str = "kvs";
+
+static RELAY: OnceLock<Relay> = OnceLock::new();
 
 #[derive(Clone, Debug)]
 pub enum Destination {
@@ -29,6 +35,18 @@ impl Destination {
     }
 
     fn writer(&self) -> BoxMakeWriter {
+        let direct = self.direct_writer();
+        match Relay::start(move |line| direct.make_writer().write_all(line)) {
+            Ok(relay) => {
+                let relay = RELAY.get_or_init(|| relay);
+                BoxMakeWriter::new(move || relay.clone())
+            }
+            // The log has to explain why a process that cannot start threads fails.
+            Err(_) => self.direct_writer(),
+        }
+    }
+
+    fn direct_writer(&self) -> BoxMakeWriter {
         match self {
             Self::Stdout => BoxMakeWriter::new(io::stdout),
             Self::File(file) => {
@@ -58,6 +76,11 @@ pub fn start(level: LogLevel, format: LogFormat, to: Destination) -> Logging {
     // Tests call this several times in one process.
     let _ = tracing_subscriber::registry().with(filter).with(lines).try_init();
     Logging { filter: handle, to }
+}
+
+/// The way to the destination of the log, once that has started.
+pub fn relay() -> Option<&'static Relay> {
+    RELAY.get()
 }
 
 impl Logging {

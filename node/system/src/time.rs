@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use kvs_types::UnixMillis;
+use tokio::time::{Interval, MissedTickBehavior};
 
 /// Where a node reads the time.
 pub trait Clock: fmt::Debug + Send + Sync + 'static {
@@ -91,4 +92,11 @@ impl Clock for ManualClock {
 #[expect(clippy::disallowed_methods, reason = "this is the door")]
 pub fn monotonic() -> Instant {
     Instant::now()
+}
+
+/// Ticks at once, and then in this period. Tokio's default would repeat every tick that a frozen process has missed.
+pub fn ticks(period: Duration) -> Interval {
+    let mut ticks = tokio::time::interval(period);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    ticks
 }

@@ -5,6 +5,7 @@
 mod clients;
 mod inspect;
 mod small_disk;
+mod stalled_log;
 mod trial;
 
 mod backup;

@@ -311,7 +311,7 @@ impl Follower {
         // The new node may have other values, or the new token other rights.
         let mut due: HashSet<Trigger> = self.select(|_map| true).collect();
         let mut next = Instant::now() + INTERVAL;
-        let mut idle_check = tokio::time::interval(IDLE_CHECK);
+        let mut idle_check = kvs_system::time::ticks(IDLE_CHECK);
         loop {
             tokio::select! {
                 Some((event, cursor)) = events.next() => {

@@ -40,6 +40,7 @@ codes! {
     DiskNearlyFull = "disk-nearly-full", Warning, Nothing;
     DiskSlow = "disk-slow", Warning, Nothing;
     MemoryShort = "memory-short", Warning, Nothing;
+    LogStalled = "log-stalled", Warning, Nothing;
     StoreDamaged = "store-damaged", Critical, Replication;
     ClusterFileDamaged = "cluster-file-damaged", Critical, Nothing;
     StoreKept = "store-kept", Warning, Nothing;

@@ -1,13 +1,13 @@
 //! What a node prints once it is ready or known to wait: addresses, examples and credentials.
 
-use std::io::{self, Write as _};
+use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use kvs_cli::format::shell_word;
 use kvs_cli::{CommandResult, Failure};
 use kvs_config::{LogFormat, Settings};
-use kvs_system::logging::json;
+use kvs_system::logging::{self, json};
 use serde_json::json;
 use tracing::Level;
 use uuid::Uuid;
@@ -17,8 +17,16 @@ use crate::node::accounts::ROOT_TOKEN;
 
 /// Prints to standard output. A node whose address cannot be printed does not run.
 pub(super) fn print(text: &str) -> CommandResult {
-    let mut out = io::stdout().lock();
-    writeln!(out, "{text}").and_then(|()| out.flush()).map_err(|error| {
+    print_to(io::stdout(), text)
+}
+
+/// Does the same for a node whose log is on standard output, and does not wait for a reader that has stalled.
+pub(super) fn print_in_log(text: &str) -> CommandResult {
+    logging::relay().map_or_else(|| print(text), |relay| print_to(relay.clone(), text))
+}
+
+fn print_to(mut out: impl Write, text: &str) -> CommandResult {
+    out.write_all(format!("{text}\n").as_bytes()).and_then(|()| out.flush()).map_err(|error| {
         Failure::new(format!("cannot print the address of the node, so it does not run: {error}"))
     })
 }

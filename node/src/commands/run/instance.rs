@@ -173,7 +173,7 @@ impl Instance {
             // The log has the address already.
             return Ok(());
         }
-        greeting::print(&match self.format {
+        greeting::print_in_log(&match self.format {
             LogFormat::Text => greeting.in_foreground(&option, is_terminal),
             LogFormat::Json => greeting.to_json(),
         })

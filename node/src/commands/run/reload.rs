@@ -46,7 +46,7 @@ impl Signals {
 
     /// Reloads the configuration as needed, until a signal to stop. Returns its name.
     pub(super) async fn handle(&mut self, reload: &mut Reload, node: &Node) -> &'static str {
-        let mut checks = tokio::time::interval(CHECK_INTERVAL);
+        let mut checks = kvs_system::time::ticks(CHECK_INTERVAL);
         loop {
             reload.report(node);
             match self.next(&mut checks).await {
@@ -70,7 +70,7 @@ impl Signals {
             return None;
         }
         tracing::warn!("this node is fenced: it starts once its name is removed from `fenced`");
-        let mut checks = tokio::time::interval(CHECK_INTERVAL);
+        let mut checks = kvs_system::time::ticks(CHECK_INTERVAL);
         while reload.is_fenced() {
             match self.next(&mut checks).await {
                 Event::Stop(signal) => return Some(signal),

@@ -61,7 +61,7 @@ impl Tls {
 
     /// Reloads the files whenever they change, and reports their state to the node, until `end`.
     pub(super) async fn watch_files(self, node: Arc<Node>, end: CancellationToken) {
-        let mut ticks = tokio::time::interval(CHECK_INTERVAL);
+        let mut ticks = kvs_system::time::ticks(CHECK_INTERVAL);
         let mut state = *self.first_state;
         while end.run_until_cancelled(ticks.tick()).await.is_some() {
             let current = files::state(&self.files());

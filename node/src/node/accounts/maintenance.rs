@@ -11,7 +11,6 @@ use kvs_core::decide::Condition;
 use kvs_core::{Command, ScopeSet};
 use kvs_system::draft::{self, PRIVATE, Survives};
 use kvs_system::log_throttle::LogThrottle;
-use tokio::time::MissedTickBehavior;
 
 use super::change::put;
 use super::{AccountAdmin, AccountError, CreatedToken, NewToken, revocations};
@@ -33,8 +32,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// cluster's secret may change before authentication is enabled again.
 pub async fn maintain(node: Arc<Node>) {
     prepare_accounts(&node).await;
-    let mut ticks = tokio::time::interval(INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut ticks = kvs_system::time::ticks(INTERVAL);
     let mut changes = node.database().authenticator().changes();
     loop {
         tokio::select! {

@@ -1,10 +1,12 @@
-//! Logs when a problem begins and when it ends.
+//! Logs when a problem begins and when it ends, and reports a log that has stalled.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Code, Problem, Severity, Stops, Subject};
+use kvs_system::logging::{self, Relay};
+
+use super::{Code, Facts, Problem, Severity, Stops, Subject};
 use crate::node::Node;
 
 /// The first check waits as well, so that a normal start logs no problem.
@@ -12,6 +14,17 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Causes do not identify a problem, since they have measurements.
 type Current = BTreeMap<(Code, Subject), Vec<Problem>>;
+
+pub(super) fn problems(_: &Facts<'_>) -> Vec<Problem> {
+    let Some(dropped) = logging::relay().and_then(Relay::stall) else { return Vec::new() };
+    vec![Problem::new(
+        Code::LogStalled,
+        format!(
+            "this node cannot write its log: it keeps working, and has dropped {dropped} lines"
+        ),
+        "check the program that reads its output, or the disk of its log file",
+    )]
+}
 
 pub(in crate::node) async fn log_changes(node: Arc<Node>) {
     let mut before = Current::new();

@@ -40,7 +40,7 @@ fn of_site(site: &SiteStatus, links: &[LinkStatus]) -> Option<Problem> {
             format!(
                 "the writes of the site {name} arrive late: those of the last {lag} may be missing here"
             ),
-            "unless it is catching up after a partition, check its nodes and the bandwidth of the link",
+            "unless it is catching up after a partition, check its nodes, and the bandwidth and MTU of the link",
         )
     } else {
         let cause = format!("the site {name} is not connected");

@@ -1,0 +1,98 @@
+//! Keeps a log that nobody reads from stopping the process.
+//!
+//! A thread writes the lines. While it keeps up, each caller waits for its line, so that a crash loses none. The queue of
+//! `tracing-appender` does not offer that.
+
+use std::io::{self, Write};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+use std::sync::mpsc::{self, Sender, SyncSender};
+use std::thread;
+use std::time::Duration;
+
+/// Once a line has taken this long, nobody waits until the queue is empty again.
+const PATIENCE: Duration = Duration::from_millis(500);
+const MAX_QUEUED_BYTES: usize = 1 << 20;
+
+/// Each write must have whole lines.
+#[derive(Clone, Debug)]
+pub struct Relay {
+    lines: Sender<(Vec<u8>, SyncSender<io::Result<()>>)>,
+    backlog: Arc<Backlog>,
+}
+
+#[derive(Debug, Default)]
+struct Backlog {
+    bytes: AtomicUsize,
+    is_stalled: AtomicBool,
+    dropped: AtomicU64,
+}
+
+impl Relay {
+    pub fn start(
+        mut write: impl FnMut(&[u8]) -> io::Result<()> + Send + 'static,
+    ) -> io::Result<Self> {
+        let (lines, queue) = mpsc::channel();
+        let relay = Self { lines, backlog: Arc::default() };
+        let backlog = relay.backlog.clone();
+        thread::Builder::new().name("kvs-log".to_owned()).spawn(move || {
+            for (line, reply) in queue {
+                let result = write(&line);
+                if backlog.bytes.fetch_sub(line.len(), SeqCst) == line.len() {
+                    backlog.is_stalled.store(false, SeqCst);
+                }
+                let _no_longer_awaited = reply.send(result);
+            }
+        })?;
+        Ok(relay)
+    }
+
+    /// While the destination does not keep up, returns the number of lines that were dropped since the start.
+    pub fn stall(&self) -> Option<u64> {
+        let Backlog { bytes, is_stalled, dropped } = &*self.backlog;
+        (is_stalled.load(SeqCst) && bytes.load(SeqCst) > 0).then(|| dropped.load(SeqCst))
+    }
+}
+
+impl Write for Relay {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        let (backlog, is_stalled) = (&self.backlog, self.stall().is_some());
+        if is_stalled && backlog.bytes.load(SeqCst) >= MAX_QUEUED_BYTES {
+            backlog.dropped.fetch_add(1, SeqCst);
+            return Ok(line.len());
+        }
+        let (reply, written) = mpsc::sync_channel(1);
+        backlog.bytes.fetch_add(line.len(), SeqCst);
+        self.lines.send((line.to_vec(), reply)).or(Err(io::ErrorKind::BrokenPipe))?;
+        if !is_stalled {
+            match written.recv_timeout(PATIENCE) {
+                Ok(result) => result?,
+                Err(_) => backlog.is_stalled.store(true, SeqCst),
+            }
+        }
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stalled_destination_later_gets_the_lines_that_fit_into_the_queue() {
+        let (destination, reader) = mpsc::sync_channel(0);
+        let mut relay =
+            Relay::start(move |line| destination.send(line[0]).map_err(io::Error::other)).unwrap();
+        for number in 0..7 {
+            relay.write_all(&vec![number; MAX_QUEUED_BYTES / 4]).unwrap();
+        }
+        assert_eq!(relay.stall(), Some(3));
+        drop(relay);
+        assert_eq!(reader.iter().collect::<Vec<_>>(), [0, 1, 2, 3]);
+    }
+}
