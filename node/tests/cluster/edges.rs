@@ -16,7 +16,6 @@ mod shared;
 mod sites;
 mod standby;
 mod updates;
-mod upgrade;
 mod withdrawn;
 
 use std::fs;
@@ -120,7 +119,7 @@ async fn until_status(edge: &Client, condition: impl Fn(&EdgeStatus) -> bool) ->
     wait::until("the edge has the expected status", shown).await
 }
 
-async fn until_mirrored(edge: &Client) -> EdgeStatus {
+pub(super) async fn until_mirrored(edge: &Client) -> EdgeStatus {
     until_status(edge, |status| status.error.is_none() && status.pending_writes == 0).await
 }
 
@@ -131,7 +130,7 @@ async fn until_error(edge: &Process, words: &str) -> EdgeStatus {
     .await
 }
 
-async fn until_value(client: &Client, key: &str, text: Option<&str>) {
+pub(super) async fn until_value(client: &Client, key: &str, text: Option<&str>) {
     let has_it = async || match client.get(key).await {
         Ok(stored) => Some(stored.value.as_bytes()) == text.map(str::as_bytes),
         Err(error) => text.is_none() && error.status() == Some(404),

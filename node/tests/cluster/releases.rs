@@ -1,6 +1,8 @@
 //! Nodes of the last release and of this one in one cluster: a rolling upgrade, back, and again, under the load of
 //! clients with sessions and cursors.
 
+mod sites;
+
 use std::path::Path;
 
 use kvs_core::Format;

@@ -8,7 +8,8 @@ use std::time::Duration;
 use kvs_client::{Client, Live, Settings};
 use kvs_testing::sessions::{Sessions, Workload};
 
-use super::{AUTH, administrator, until_mirrored, until_value};
+use crate::cluster::accounts::AUTH;
+use crate::cluster::edges::{administrator, until_mirrored, until_value};
 use crate::support::{DEADLINE, Home, KVS, Process, Site, TwoSites, json, last_release, wait};
 
 const WORKLOAD: Workload =
