@@ -54,6 +54,17 @@ def test_a_binding_reports_each_new_value_once(client, cluster, key):
     eventually(client.calls, [{"value": first}, {"value": first | {"port": 81}}])
 
 
+def test_a_change_that_leaves_the_typed_value_alone_calls_no_callback(client: Library, language: str) -> None:
+    if language == "rust":
+        pytest.skip("A bound type need not implement PartialEq, so Rust compares only documents.")
+    client.fake(values={"shop": REQUIRED | {"db": SHOP["db"]}})
+    client.bind("shop")
+    for name, value in {"unknown": 1, "db/unknown": 1, "debug": False, "port": 81}.items():
+        client.update(values={f"shop/{name}": value})
+    eventually(lambda: client.calls()[-1:], [{"value": SHOP | {"port": 81}}])
+    assert len(client.calls()) == 1
+
+
 def test_a_slow_callback_gets_only_the_newest_value(client, cluster, key):
     cluster.put(key, REQUIRED)
     client.bind(key)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"reflect"
 	"sync/atomic"
 	"time"
 )
@@ -22,9 +21,9 @@ type Bound[T any] struct {
 	onValue                func(*T)
 	conversions, callbacks worker
 
-	// The content that the value was made from, and its plain document.
-	valid    content
-	document any
+	// The content that the value was made from, and its conversion.
+	valid     content
+	converted conversion[T]
 	// The value is current while these are equal. They count the changes of the replica.
 	version, validVersion int
 	// Why the value is not that of the newest content, or nil.
@@ -77,7 +76,7 @@ func (b *Bound[T]) useFallback() fallback {
 	if saved.entries != nil {
 		result, err := b.converter.convert(saved.entries)
 		if err == nil {
-			b.entries, b.status.currentAt, b.document = saved.entries, saved.currentAt, result.document
+			b.entries, b.status.currentAt, b.converted = saved.entries, saved.currentAt, result
 			b.value.Store(result.value)
 			return fallback{isAvailable: true}
 		}
@@ -90,7 +89,7 @@ func (b *Bound[T]) useFallback() fallback {
 	if err != nil {
 		return fallback{obstacle: errors.Join(obstacle, fmt.Errorf("the defaults do not suffice: %w", err))}
 	}
-	b.document = result.document
+	b.converted = result
 	b.value.Store(result.value)
 	return fallback{isAvailable: true}
 }
@@ -154,6 +153,9 @@ func (b *Bound[T]) convert() {
 	watchdog := time.AfterFunc(maxSilence, func() { b.reject(errSlowConversion, version) })
 	result, err := b.converter.convert(entries)
 	watchdog.Stop()
+	if status.isEmptied {
+		err = fmt.Errorf("%q has had no keys since a reset", b.prefix)
+	}
 	if err != nil {
 		err = fmt.Errorf("%w: %w", ErrInvalidConfig, err)
 		b.reject(err, version)
@@ -170,8 +172,8 @@ func (b *Bound[T]) convert() {
 }
 
 func (b *Bound[T]) accept(result conversion[T], entries map[string]Entry, status status, version int) {
-	// Only conversions change the document, and they run one at a time.
-	isNew := b.value.Load() == nil || !reflect.DeepEqual(result.document, b.document)
+	// Only conversions change the value, and they run one at a time.
+	isNew := b.value.Load() == nil || !result.isLike(b.converted)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.isStopped() {
@@ -182,7 +184,7 @@ func (b *Bound[T]) accept(result conversion[T], entries map[string]Entry, status
 		b.valid.entries = entries
 	}
 	if isNew {
-		b.document = result.document
+		b.converted = result
 		b.value.Store(result.value)
 	}
 }

@@ -16,10 +16,17 @@ type converter[T any] struct {
 	defaults map[string]Entry
 }
 
-// conversion is a valid value, with the plain document that it was made from.
+// conversion is a valid value, with what tells it from other values.
 type conversion[T any] struct {
 	value    *T
 	document any
+	// A second decoding, which nobody else has. Reading the value itself would race with a field that has a lock of its own.
+	twin *T
+}
+
+// isLike compares the documents too, since a value with a function never equals another.
+func (c conversion[T]) isLike(other conversion[T]) bool {
+	return reflect.DeepEqual(c.document, other.document) || reflect.DeepEqual(c.twin, other.twin)
 }
 
 func newConverter[T any](key string, defaults any) (c converter[T], err error) {
@@ -49,17 +56,26 @@ func (c converter[T]) hasDefaults() bool { return c.hasBase || c.defaults != nil
 
 // convert calls methods of T, which may take any time. The error says what is invalid.
 func (c converter[T]) convert(entries map[string]Entry) (conversion[T], error) {
+	value, root, err := c.decode(entries)
+	if err == nil {
+		err = root.Validate(value)
+	}
+	if err != nil {
+		return conversion[T]{}, err
+	}
+	twin, _, err := c.decode(entries)
+	// Only now does the document have the text that lies beneath keys and that the type has used.
+	return conversion[T]{value, root.Plain(), twin}, err
+}
+
+func (c converter[T]) decode(entries map[string]Entry) (*T, *document.Node, error) {
 	root := c.document(entries)
 	value, err := document.Clone(c.base)
 	// Without keys, the document is an empty object, which would not fit a default such as a number.
 	if err == nil && (len(entries) > 0 || !c.hasBase) {
 		err = root.Decode(&value)
 	}
-	if err == nil {
-		err = root.Validate(&value)
-	}
-	// Only now does the document have the text that lies beneath keys and that the type has used.
-	return conversion[T]{&value, root.Plain()}, err
+	return &value, root, err
 }
 
 func (c converter[T]) document(entries map[string]Entry) *document.Node {

@@ -161,6 +161,7 @@ func (f *follower) settle(op Op) map[string]Entry {
 		}
 		return nil
 	}
+	f.noteEmptiness()
 	if f.listed != nil && f.isCaughtUp {
 		f.finishListing()
 	}
@@ -172,6 +173,20 @@ func (f *follower) settle(op Op) map[string]Entry {
 	changes := f.pending
 	f.pending = map[string]Entry{}
 	return changes
+}
+
+// noteEmptiness precedes the publication of the pending changes.
+func (f *follower) noteEmptiness() {
+	for _, entry := range f.pending {
+		if entry.Key != "" && !entry.hasExpired(f.stream.now()) {
+			f.status.isEmptied = false
+			return
+		}
+	}
+	if f.isReset && len(f.replica.entries) > 0 {
+		f.status.isEmptied = f.status.isLoaded
+		f.replica.log.Warn("kvs: the store has none of the values that the live copy had", "prefix", f.replica.prefix)
+	}
 }
 
 // mayGoBack reports whether the listed content may be older than that of the copy, since its node is or was just cut off.

@@ -30,6 +30,8 @@ type status struct {
 	err       error
 	// Whether they are from the store, and not from a cache file.
 	isLoaded bool
+	// Whether a reset has removed all that a node had delivered, and nothing has arrived since.
+	isEmptied bool
 }
 
 // view presents a replica to the application, as a [Live] or a [Bound].

@@ -3,7 +3,7 @@ import type { Publication } from "./content.js";
 import { Document, expandDefaults } from "./document.js";
 import { InvalidConfigError, type KvsError } from "./errors.js";
 import { Follower, type Origin } from "./follower.js";
-import { frozenCopy, isEqual, isPlainObject } from "./objects.js";
+import { frozenCopy, isEqual, isPlainObject, isUnchanged } from "./objects.js";
 import { FIRST_PATIENCE } from "./retry.js";
 import { convert, isSchema, type Schema } from "./schema.js";
 import { Serial } from "./serial.js";
@@ -146,7 +146,8 @@ export class Bound<T = unknown> {
     const outcome = await this.#convertContent();
     if (outcome instanceof InvalidConfigError) return this.#reject(outcome);
     const last = this.#valid;
-    const isChanged = !isEqual(last.document.plain(), outcome.document.plain());
+    const isChanged =
+      !isEqual(last.document.plain(), outcome.document.plain()) && !isUnchanged(last.value, outcome.value);
     this.#accept(isChanged ? outcome : { ...outcome, value: last.value });
     if (isChanged) this.#follower.callbacks.request();
   }
@@ -154,6 +155,10 @@ export class Bound<T = unknown> {
   #convertContent(): Promise<Valid | InvalidConfigError> {
     const { content, currentAt } = this.#follower;
     [this.#hasUnconverted, this.#hasConvertedStore] = [false, content.isLoaded];
+    if (content.isEmptied) {
+      const message = `the configuration "${content.prefix}" has had no keys since a reset`;
+      return Promise.resolve(new InvalidConfigError(message));
+    }
     return this.#convert({ ...content.snapshot(), currentAt });
   }
 

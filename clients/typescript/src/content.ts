@@ -27,6 +27,8 @@ export class Content {
   /** By the wall clock, which goes on while a laptop sleeps. */
   currentAt = -Infinity;
   isLoaded = false;
+  /** Whether a reset has removed all that a node had delivered, and nothing has arrived since. */
+  isEmptied = false;
   /** Whether the node had more changes when it last ended a step. */
   isLagging = false;
   /** The changes that are held back. A removed key has no entry. */
@@ -149,6 +151,8 @@ export class Content {
     const names = this.#applyPending(loading ?? this.entries);
     if (loading && (!this.#isCaughtUp || this.#holdsBack(loading))) return undefined;
     if (loading || (cutOffAt === undefined && !this.isLagging)) this.currentAt = cutOffAt ?? Date.now();
+    if ((loading ?? this.entries).size) this.isEmptied = false;
+    else if (loading && this.isLoaded && this.entries.size) this.isEmptied = true;
     return { names: loading ? this.#replace(loading) : names, hidden: [], endsLoad: loading !== undefined };
   }
 

@@ -134,13 +134,17 @@ export class Follower {
 
   /** Takes an update or a failure of the stream. Returns the keys that turned out to be hidden. */
   receive(update: Update | KvsError, cutOffAt?: number): string[] {
-    const wasCurrentAt = this.currentAt;
+    const [wasCurrentAt, before] = [this.currentAt, this.content.entries];
     const publication = update instanceof KvsError ? undefined : this.content.apply(update, cutOffAt);
     if (update instanceof KvsError) this.#report(update);
     else if (cutOffAt !== undefined) this.#report(new KvsError(CUT_OFF));
     else if (this.content.isCatchingUp) this.#report(new KvsError(CATCHING_UP));
     else if (publication) this.#report(this.content.isLagging ? new KvsError(LAGGING) : undefined);
     const { names = [], hidden = [], endsLoad = false } = publication ?? {};
+    // Only a load that replaces the content has a new map.
+    if (before !== this.content.entries && before.size && !this.content.entries.size) {
+      this.origin.warn(`the store has none of the values that the live copy of "${this.content.prefix}" had`);
+    }
     const changed = names.concat(this.#dropExpired(endsLoad));
     if (changed.length || endsLoad) this.view.update({ names: changed, hidden, endsLoad }, wasCurrentAt);
     if (this.content.isLoaded) this.#endStart();

@@ -58,6 +58,38 @@ export function isEqual(a: unknown, b: unknown): boolean {
 }
 
 /**
+ * Whether two results of a schema are certain to be alike. Instances of the application's classes may have private
+ * fields, and so are compared by their identity, as functions are.
+ */
+export function isUnchanged(a: unknown, b: unknown, ancestors: unknown[] = []): boolean {
+  if (Object.is(a, b)) return true;
+  if (!a || !b || ancestors.includes(a) || Object.getPrototypeOf(a) !== Object.getPrototypeOf(b)) return false;
+  if (isUint8Array(a)) return isEqual(a, b);
+  const [before, after, path] = [partsOf(a), partsOf(b), [...ancestors, a]];
+  if (!before || before.length !== after?.length) return false;
+  return before.every((part, at) => isUnchanged(part, after[at], path));
+}
+
+/** All state of a plain object or of a common built-in one, and `undefined` for any other value. */
+function partsOf(value: object): unknown[] | undefined {
+  const kind = kindOf(value);
+  if (isPlainObject(value)) return propertiesOf(value);
+  if (value.constructor?.name !== kind) return undefined;
+  if (kind === "Array") return propertiesOf(value);
+  if (kind === "Date") return [Number(value), ...propertiesOf(value)];
+  if (kind === "Map" || kind === "Set") return [[...(value as Iterable<unknown>)], ...propertiesOf(value)];
+  return kind === "URL" || kind === "RegExp" ? [String(value), ...propertiesOf(value)] : undefined;
+}
+
+/** Includes symbols and what is not enumerable, and calls no getter. */
+function propertiesOf(object: object): unknown[] {
+  return Reflect.ownKeys(object).flatMap((name) => {
+    const property = Object.getOwnPropertyDescriptor(object, name);
+    return [name, property?.value, property?.get];
+  });
+}
+
+/**
  * Freezes copies of the plain objects and arrays in a value, since a schema can return objects of the application.
  * Instances of classes stay as they are.
  */

@@ -237,3 +237,32 @@ function gate() {
   });
   return { open, opened };
 }
+
+class Secret extends Map {
+  #value;
+  constructor(value) {
+    super();
+    this.#value = value;
+  }
+  reveal() {
+    return this.#value;
+  }
+}
+
+for (const [kind, make, isComparable] of [
+  ["a date", (n) => new Date(n), true],
+  ["a map", (n) => new Map([["a", new Set([n])]]), true],
+  ["a URL", (n) => new URL(`db://host${n}`), true],
+  ["a symbol's property", (n) => ({ [Symbol.for("a")]: n }), true],
+  ["a private field", (n) => new Secret(n), false],
+  ["a getter", (n) => Object.defineProperty({}, "a", { get: () => n }), false],
+]) {
+  test(`a change of ${kind} calls the callback`, async () => {
+    const [store, calls] = [new FakeStore({ "shop/a": 1 }), []];
+    await store.bind("shop", z.object({ a: z.number().transform(make) }), { onChange: (value) => calls.push(value) });
+    await store.put("shop/a", 2);
+    assert.equal(calls.length, 1);
+    await store.put("shop/unknown", 1);
+    assert.equal(calls.length, isComparable ? 1 : 2);
+  });
+}

@@ -20,6 +20,7 @@ from ._errors import (
     UnavailableError,
 )
 from ._fake import AsyncFakeStore, FakeStore
+from ._io import ClosedError
 from ._live import AsyncLive, Live
 from ._source import AsyncSource, Source
 from ._values import Blob, Change, Child, Entry, Revision, Version
@@ -35,6 +36,7 @@ __all__ = [
     "Change",
     "Child",
     "Client",
+    "ClosedError",
     "ConditionFailedError",
     "Delete",
     "Entry",

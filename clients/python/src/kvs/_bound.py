@@ -9,6 +9,7 @@ from typing import Any, Generic, NamedTuple, TypeVar, cast
 from . import _document
 from ._cache import State
 from ._copy import Copy, Handle
+from ._equality import is_unchanged
 from ._errors import InvalidConfigError, KvsError, log
 from ._fork import guard
 from ._io import Io, run
@@ -101,9 +102,13 @@ class Binding(Copy):
         with guard():
             self._stale_since, state, is_loaded = self.current_at(), self._state(), self.content.is_loaded
             since = self._converting_since = monotonic()
-            ended_outage = self._ended_outage
+            ended_outage, is_emptied = self._ended_outage, self.content.is_emptied
             self.content.take_changed()
-        outcome = await self.io.offload(partial(self._validated, state))
+        outcome = (
+            InvalidConfigError(f"the configuration {self.content.prefix!r} has had no keys since a reset")
+            if is_emptied
+            else await self.io.offload(partial(self._validated, state))
+        )
         if isinstance(outcome, KvsError):
             self._reject(outcome, since)
         with guard():
@@ -133,7 +138,9 @@ class Binding(Copy):
                 document = _document.build(nodes, self._defaults, parses_text=self._schema.is_typed)
                 # Even the same document can be invalid, if a number is no longer the whole value of its key.
                 value, valid = self._schema.convert(key, document, self._defaults), self.valid
-                return valid if valid and _document.is_same(document, valid.document) else Valid(document, value)
+                if valid and (_document.is_same(document, valid.document) or is_unchanged(valid.value, value)):
+                    return valid
+                return Valid(document, value)
         except InvalidConfigError as error:
             return error
 

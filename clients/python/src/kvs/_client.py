@@ -1,7 +1,7 @@
 """The synchronous client, which blocks the caller's thread and runs no event loop."""
 
 import weakref
-from collections.abc import Iterator, Sequence
+from collections.abc import Generator, Iterator, Sequence
 from contextlib import closing
 from typing import Self, Unpack
 
@@ -76,7 +76,7 @@ class Client(Source):
         """
         return run(self._async.atomic_batch(operations, **copies))
 
-    def watch(self, prefix: str = "", *, after: str = "now") -> Iterator[Change]:
+    def watch(self, prefix: str = "", *, after: str = "now") -> Generator[Change, None, None]:
         """Yields the changes at and below a prefix after "now", "start" or the cursor of a change.
 
         It reconnects for as long as it takes, and fails only if it is refused, for example for a revoked token.
@@ -104,7 +104,7 @@ class Client(Source):
         while item := run(pages.next()):
             yield item
 
-    def _follow(self, changes: Changes) -> Iterator[Change]:
+    def _follow(self, changes: Changes) -> Generator[Change, None, None]:
         with closing(changes):
             while True:
                 yield run(changes.next())

@@ -21,6 +21,8 @@ class Content:
         self.prefix = prefix
         self.entries: dict[str, Entry] = {}
         self.current_at, self.is_loaded = -math.inf, False
+        # Whether a reset has removed all that a node had delivered, and nothing has arrived since.
+        self.is_emptied = False
         # This counts the publications. `changed` and `current_before` describe those since the last `take_changed`.
         self.version, self.changed, self.current_before = 0, set[str](), -math.inf
         self._taken_version, self._next_expiry = 0, math.inf
@@ -59,7 +61,9 @@ class Content:
         if was_loading:
             changes = dict.fromkeys(self.entries) | changes
         with guard():
+            replaces_values = was_loading and self.is_loaded and bool(self.entries)
             self._apply(changes, always=was_loading)
+            self.is_emptied = (self.is_emptied or replaces_values) and not self.entries
             self.pending, self.is_loading, self.is_loaded = {}, False, True
 
     def restore(self, entries: Iterable[Entry], age: float) -> None:

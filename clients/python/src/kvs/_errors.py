@@ -11,7 +11,10 @@ log = logging.getLogger("kvs")
 
 
 class KvsError(Exception):
-    """The base of all errors. `code` is the last part of the problem's type, such as "key-absent", if there is one."""
+    """The base of all errors except `ClosedError`.
+
+    `code` is the last part of the problem's type, such as "key-absent", if there is one.
+    """
 
     def __init__(self, message: str, code: str = "", status: int = 0, request_id: str = "") -> None:
         super().__init__(message)

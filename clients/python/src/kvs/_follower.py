@@ -7,7 +7,7 @@ from functools import partial
 from time import monotonic
 
 from ._copy import Copy
-from ._errors import KvsError, UnavailableError
+from ._errors import KvsError, UnavailableError, log
 from ._fork import guard, register
 from ._io import ClosedError, Io
 from ._orders import Orders
@@ -249,6 +249,8 @@ class Follower:
             self.copy.report(KvsError(CUT_OFF))
         elif not is_whole:
             self.copy.report(KvsError(_LAGGING), "lagging")
+        if content.is_loading and content.entries and not any(content.pending.values()):
+            log.warning("the store has none of the values that the live copy of %r had", content.prefix)
         with guard():
             if cut_off_at is None:
                 content.publish()

@@ -27,7 +27,10 @@ READ_SIZE = 65536
 
 
 class ClosedError(RuntimeError, concurrent.futures.CancelledError):
-    """Programs expect the first base from a closed client, and the second from a call that closing interrupts."""
+    """The client was closed before or during a call.
+
+    Programs expect the first base from a closed client, and the second from a call that closing interrupts.
+    """
 
 
 class Io(ABC):
