@@ -12,7 +12,7 @@ import type { Stored } from "./key";
 import { ManagedWarning } from "./managed";
 import { putLines } from "./put_lines";
 import { SchemaCheck } from "./schema_check";
-import { deleteEntries, entries, MOST_KEYS, transfer } from "./subtree";
+import { deleteEntries, entries, hasHidden, MOST_KEYS, transfer } from "./subtree";
 import { useSyntaxCheck } from "./syntax_check";
 import type { Syntax } from "./value";
 
@@ -128,6 +128,8 @@ export function CopyKey({ path, stored, moves, onClose, onDone }: CopyProps) {
       ? entries(identity.api, path, signal)
       : Promise.resolve([{ key: path, uuid: stored.value.uuid }]),
   );
+  const verb = moves ? "moved" : "copied";
+  const hidden = useHidden(stored === undefined ? path : undefined, verb);
   const to = cleanKey(typed);
   const all = below.data;
   const isWithin = stored === undefined && to.startsWith(`${path}/`);
@@ -137,7 +139,7 @@ export function CopyKey({ path, stored, moves, onClose, onDone }: CopyProps) {
   const request = { from: path, to, recursive: stored === undefined };
   const copy = useAction(async () => {
     const { keys, notes } = await transfer(identity.api, route, request, setDone);
-    notify([`${count(keys, "key")} ${moves ? "moved" : "copied"}`, ...notes].join("; "));
+    notify([`${count(keys, "key")} ${verb}`, ...hidden.notes, ...notes].join("; "));
     if (moves) onDone(path);
     onDone(to);
     go(placeLink("keys", to));
@@ -157,13 +159,14 @@ export function CopyKey({ path, stored, moves, onClose, onDone }: CopyProps) {
       onClose={onClose}
       submit={moves ? "Rename" : "Copy"}
       action={copy}
-      disabled={all === undefined || all.length === 0 || to === "" || to === path || isWithin}
+      disabled={all === undefined || all.length === 0 || hidden.loading || to === "" || to === path || isWithin}
     >
       <p class="key">
         <Name>{path}</Name>
       </p>
       {below.data === undefined && <Uncounted of={below} command={moves ? "mv -r" : "cp -r"} />}
       {all !== undefined && stored === undefined && <p>{count(all.length, "key")} at and below it.</p>}
+      {hidden.advice}
       <Field label="New key" help={moves ? "The history stays at the old key." : undefined}>
         <input
           class="key"
@@ -231,6 +234,7 @@ export function DeleteFolder({ path, onClose, onDone }: Omit<DeleteProps, "uuid"
   const [done, setDone] = useState(0);
   const found = useResource(`below ${path}`, (signal) => entries(identity.api, path, signal));
   const all = found.data;
+  const hidden = useHidden(path, "deleted");
   const remove = useAction(async () => {
     if (all === undefined) return;
     const kept = await deleteEntries(identity.api, all, setDone);
@@ -238,7 +242,7 @@ export function DeleteFolder({ path, onClose, onDone }: Omit<DeleteProps, "uuid"
       const reason = "Somebody has changed them meanwhile, or you may not delete them. The others are deleted.";
       throw ApiError.own(`${count(kept, "key")} not deleted`, reason);
     }
-    notify(`${count(all.length, "key")} deleted`);
+    notify([`${count(all.length, "key")} deleted`, ...hidden.notes].join("; "));
     onDone();
   });
   const name = path.split("/").at(-1) ?? "";
@@ -252,7 +256,7 @@ export function DeleteFolder({ path, onClose, onDone }: Omit<DeleteProps, "uuid"
       onClose={onClose}
       submit={all === undefined ? "Delete" : `Delete ${count(all.length, "key")}`}
       action={remove}
-      disabled={all === undefined || all.length === 0 || typed !== name}
+      disabled={all === undefined || all.length === 0 || hidden.loading || typed !== name}
       danger
     >
       <p class="key">
@@ -266,6 +270,7 @@ export function DeleteFolder({ path, onClose, onDone }: Omit<DeleteProps, "uuid"
             <strong>{count(all.length, "key")}</strong> at and below it. Each can be restored from its history for some
             time.
           </p>
+          {hidden.advice}
           <Field label={`Type the name of the folder: ${name}`}>
             <input
               class="key"
@@ -282,6 +287,24 @@ export function DeleteFolder({ path, onClose, onDone }: Omit<DeleteProps, "uuid"
       <Command lines={lines} />
     </Dialog>
   );
+}
+
+/** What to say, before and after an action on a folder, about the keys that it leaves out. */
+function useHidden(folder: string | undefined, verb: string) {
+  const { api } = usePage().identity;
+  const { data, loading } = useResource(`hidden ${folder}`, async (signal) =>
+    folder === undefined ? false : hasHidden(api, folder, signal),
+  );
+  if (loading || data === false) return { loading, notes: [], advice: null };
+  return {
+    loading,
+    notes: [`${data ? "keys" : "any keys"} that you may not read were not ${verb}`],
+    advice: (
+      <p class="advice">
+        This folder {data ? "also has" : "may also have"} keys that you may not read. They will not be {verb}.
+      </p>
+    ),
+  };
 }
 
 /** In place of the number of keys: it is not known yet, or there are too many for this page. */

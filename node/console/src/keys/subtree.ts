@@ -19,6 +19,12 @@ export async function entries(api: Api, path: string, signal?: AbortSignal): Pro
   return page.next === null && page.items.length <= MOST_KEYS ? page.items : undefined;
 }
 
+/** Whether there are keys at or below a path that the caller may not read; `undefined` if the node does not tell. */
+export async function hasHidden(api: Api, path: string, signal: AbortSignal): Promise<boolean | undefined> {
+  const query = { limit: 1, hidden: true };
+  return (await api.json<{ hidden?: boolean }>(keyRoute(path, "_ls"), { query, signal })).hidden;
+}
+
 interface BatchResult {
   items: { status: number }[];
 }

@@ -119,7 +119,11 @@ function Changes({ deployment, view: { path, filter, open } }: { deployment: Dep
           It also changed {count(elsewhere, "other key")} of <KeyLink path={deployment.prefix} />.
         </p>
       )}
-      {hidden > 0 && <p class="soft">It also changed {count(hidden, "key")} that you may not read.</p>}
+      {hidden > 0 && (
+        <p class="soft">
+          It also changed {count(hidden, "key")} that you may not read, or whose record has not reached this node.
+        </p>
+      )}
     </>
   );
 }

@@ -54,3 +54,25 @@ test("a reader of a folder sees nothing that hints at the rest", async () => {
   expect(refused).toEqual([]);
   await close(page);
 });
+
+test.each([
+  ["Copy", "copied"],
+  ["Rename", "moved"],
+  ["Delete", "deleted"],
+])("%s all says that unreadable keys are not %s", async (action: string, verb: string) => {
+  for (const name of ["open", "closed"]) node.kvs("put", `${verb}/${name}`, "1");
+  node.kvs("chmod", "cdwrcdwrcdwr", verb);
+  node.kvs("chmod", "cdwr--------", `${verb}/closed`);
+  node.kvs("user", "create", verb, "--scope", "read", "--scope", "write", "--scope", "delete");
+  const page = await open(node, `#/keys/${verb}?tab=keys`, { token: node.kvs("token", "create", "--user", verb) });
+  await page.getByRole("button", { name: `${action} all…` }).click();
+  const dialog = page.getByRole("dialog");
+  await dialog.getByText(`also has keys that you may not read. They will not be ${verb}.`).waitFor();
+  if (action === "Delete") {
+    await dialog.getByLabel("Type the name of the folder").fill(verb);
+    await dialog.getByRole("button", { name: "Delete 1 key" }).click();
+    await page.getByText("1 key deleted; keys that you may not read were not deleted").waitFor();
+    expect(node.kvs("ls", verb)).toBe("closed");
+  }
+  await close(page);
+});
