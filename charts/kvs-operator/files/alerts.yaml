@@ -78,10 +78,13 @@ groups:
       summary: Another site is not connected.
       description: "This site keeps serving, but exchanges no writes with {{ $labels.peer_site }}. See `kvs site list` at both sites."
   - alert: KvsSiteLagging
-    # The lag also grows while a member of that site is unreachable, which KvsProblem reports.
+    # The lag also grows while a member of that site is unreachable, which KvsProblem reports. A link that keeps
+    # dropping resets that alert and KvsSiteUnreachable, so it must not reset this one. The range of 4m is shorter than
+    # `for`, so that a lasting outage fires only those.
     expr: >-
-      max by (namespace, peer_site) (kvs_site_lag_seconds and kvs_site_connected == 1
-      unless kvs_site_members_reachable < kvs_site_members) > 60
+      max by (namespace, peer_site) (kvs_site_lag_seconds and max_over_time(kvs_site_connected[4m]) == 1
+      unless (max_over_time(kvs_site_members_reachable[4m]) < kvs_site_members
+      and resets(kvs_site_connected[15m]) < 2)) > 60
     for: 5m
     labels: {severity: warning}
     annotations:

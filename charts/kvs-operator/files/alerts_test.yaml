@@ -397,3 +397,35 @@ tests:
       exp_annotations:
         summary: A KVS node reports a problem.
         description: "db-0 reports peer-unreachable. `kvs cluster status` there shows the cause and the next step."
+# Two links keep dropping and carry no writes. The members of sin never become reachable in between.
+- interval: 1m
+  input_series:
+  - series: kvs_site_connected{namespace="a", pod="db-0", peer_site="iad"}
+    values: 1x2 0 1x2 0 1x2 0 1x2 0 1x2 0
+  - series: kvs_site_lag_seconds{namespace="a", pod="db-0", peer_site="iad"}
+    values: 0+60x19
+  - series: kvs_site_members{namespace="a", pod="db-0", peer_site="iad"}
+    values: 3x19
+  - series: kvs_site_members_reachable{namespace="a", pod="db-0", peer_site="iad"}
+    values: 3x2 0 3x2 0 3x2 0 3x2 0 3x2 0
+  - series: kvs_site_connected{namespace="a", pod="db-0", peer_site="sin"}
+    values: 1x2 0 1x2 0 1x2 0 1x2 0 1x2 0
+  - series: kvs_site_lag_seconds{namespace="a", pod="db-0", peer_site="sin"}
+    values: 0+60x19
+  - series: kvs_site_members{namespace="a", pod="db-0", peer_site="sin"}
+    values: 3x19
+  - series: kvs_site_members_reachable{namespace="a", pod="db-0", peer_site="sin"}
+    values: 0x19
+  alert_rule_test:
+  - {eval_time: 15m, alertname: KvsSiteUnreachable}
+  - eval_time: 15m
+    alertname: KvsSiteLagging
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: a, peer_site: iad}
+      exp_annotations:
+        summary: The writes of another site arrive late.
+        description: "Writes of iad from the last 15m 0s may be missing here. See `kvs cluster status`."
+    - exp_labels: {severity: warning, namespace: a, peer_site: sin}
+      exp_annotations:
+        summary: The writes of another site arrive late.
+        description: "Writes of sin from the last 15m 0s may be missing here. See `kvs cluster status`."
