@@ -12,4 +12,6 @@ metadata:
   {{- with .Values.annotations }}
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
-spec: {{- omit .Values "name" "labels" "annotations" "global" | toYaml | nindent 2 }}
+{{- $spec := omit .Values "name" "labels" "annotations" "global" | deepCopy }}
+{{- include "cluster.removeEmptyMaps" $spec }}
+spec: {{- toYaml $spec | nindent 2 }}

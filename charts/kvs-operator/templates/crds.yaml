@@ -1332,6 +1332,7 @@ spec:
                   rule: >-
                     self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
               config:
+                default: {}
                 description: |-
                   Settings of the nodes, with the names of the node's configuration file. Names, addresses, ports and
                   paths are managed by the operator and cannot be set.
@@ -2256,6 +2257,10 @@ spec:
                         self.all(name, name in ['cpu', 'memory', 'ephemeral-storage'] ||
                         name.startsWith('hugepages-') ||
                         name.matches('^[a-z0-9][-a-z0-9.]*/[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                    - message: >-
+                        a pod cannot run with less than 1Mi of memory or ephemeral-storage; write a
+                        size such as 512Mi, since 512 means bytes and 512m means thousandths of a byte
+                      rule: "['memory', 'ephemeral-storage'].all(name, !(name in self) || !isQuantity(string(self[name])) || quantity(string(self[name])).compareTo(quantity('0')) <= 0 || quantity(string(self[name])).compareTo(quantity('1Mi')) >= 0)"
                   requests:
                     additionalProperties:
                       maxLength: 32
@@ -2834,6 +2839,8 @@ spec:
             - message: spec.rollout.canary must not exceed spec.replicas
               rule: "!has(self.rollout.canary) || self.rollout.canary <= self.replicas"
           status:
+            default:
+              observedGeneration: 0
             description: "Observed state and current operation. It has no values that change continuously: those are metrics."
             nullable: true
             properties:
@@ -2846,9 +2853,10 @@ spec:
                 type: string
               conditions:
                 description: |-
-                  `Available`, `Progressing`, `Degraded`, `Converged`, `StorageReady`, `Paused`, `UpdateAvailable`,
+                  `Ready`, `Available`, `Progressing`, `Degraded`, `Converged`, `StorageReady`, `Paused`, `UpdateAvailable`,
                   `Initialized`; and while they apply, `FoundedApart`, `StoreKept`, `RestoreSkipped`, `ReplacementSkipped`,
-                  `MemberWithoutPod`, `OverrideExpired`, `MonitoringSkipped`, `UnsupportedSize`, `RemoteMember`, `Linked`.
+                  `MemberWithoutPod`, `OverrideExpired`, `MonitoringSkipped`, `UnsupportedSize`, `RemoteMember`, `Linked`,
+                  `TlsChanging`.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -3626,6 +3634,8 @@ spec:
             - message: "spec.token has no effect with spec.serviceAccount: its pods use the token that Kubernetes gives them. Omit one of them"
               rule: "!has(self.token) || !has(self.serviceAccount)"
           status:
+            default:
+              observedGeneration: 0
             description: State of a user.
             nullable: true
             properties:
@@ -3937,6 +3947,8 @@ spec:
                 has(self.secretType) == has(oldSelf.secretType) && (!has(self.secretType) ||
                 self.secretType == oldSelf.secretType)
           status:
+            default:
+              observedGeneration: 0
             description: State of a `KvsConfigMap`.
             nullable: true
             properties:

@@ -218,6 +218,8 @@ pub struct KvsClusterSpec {
     /// Settings of the nodes, with the names of the node's configuration file. Names, addresses, ports and
     /// paths are managed by the operator and cannot be set.
     #[serde(default, skip_serializing_if = "NodeConfig::is_empty")]
+    // Server-side apply of `{}` over earlier settings yields null, which the API server refuses unless there is a default.
+    #[schemars(extend("default" = {}))]
     pub config: NodeConfig,
 
     /// Name of a Secret with the cluster file under the key `cluster.kvs`, as `kvs cluster new` creates it

@@ -42,6 +42,8 @@ pub const HOME: &str = "kvs.kalzu.dev/namespace-uid";
 pub const CLUSTER_FILE: &str = "cluster.kvs";
 /// The node's container. Others are injected, such as by a service mesh.
 pub const CONTAINER: &str = "kvs";
+/// Where the node's container mounts the Secret of `spec.tls`.
+pub const TLS_DIRECTORY: &str = "/etc/kvs/tls";
 pub const CLIENT_PORT: u16 = 8080;
 /// For nodes and the operator.
 pub const PEER_PORT: u16 = 9080;

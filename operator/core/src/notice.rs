@@ -26,6 +26,8 @@ pub enum Notice {
     StoreKept(Vec<String>),
     /// The uid of the namespace of an edge that is kept from its hub, since it is a copy.
     EdgeCopied(String),
+    /// Some pods do not serve the scheme that the status and the Secrets of users name.
+    TlsChanging,
     /// The backup that was not restored, since there were disks.
     RestoreSkipped(String),
     /// The disk that was not replaced, since its node served.
@@ -50,6 +52,7 @@ pub fn notices(desired: &DesiredState, observed: &ObservedState) -> Vec<Notice> 
         founded_apart,
         store_kept,
         edge_copied,
+        tls_changing,
         restore_skipped,
         replacement_skipped,
         member_without_pod,
@@ -85,6 +88,10 @@ fn store_kept(desired: &DesiredState, observed: &ObservedState) -> Option<Notice
 
 fn edge_copied(_: &DesiredState, observed: &ObservedState) -> Option<Notice> {
     observed.copied_edge.clone().map(Notice::EdgeCopied)
+}
+
+fn tls_changing(desired: &DesiredState, observed: &ObservedState) -> Option<Notice> {
+    observed.pods.values().any(|pod| pod.tls != desired.tls).then_some(Notice::TlsChanging)
 }
 
 fn restore_skipped(desired: &DesiredState, observed: &ObservedState) -> Option<Notice> {
@@ -145,6 +152,7 @@ impl Notice {
             Self::FoundedApart(..) => FOUNDED_APART,
             Self::StoreKept(_) => "StoreKept",
             Self::EdgeCopied(_) => EDGE_COPIED,
+            Self::TlsChanging => "TlsChanging",
             Self::RestoreSkipped(_) => "RestoreSkipped",
             Self::ReplacementSkipped(_) => "ReplacementSkipped",
             Self::MemberWithoutPod(_) => "MemberWithoutPod",
@@ -156,9 +164,12 @@ impl Notice {
         }
     }
 
-    /// Whether clients may miss acknowledged writes until a user acts.
+    /// Whether clients may miss acknowledged writes, or fail to connect.
     pub const fn degrades(&self) -> bool {
-        matches!(self, Self::FoundedApart(..) | Self::StoreKept(_) | Self::EdgeCopied(_))
+        matches!(
+            self,
+            Self::FoundedApart(..) | Self::StoreKept(_) | Self::EdgeCopied(_) | Self::TlsChanging
+        )
     }
 }
 
@@ -182,6 +193,11 @@ impl fmt::Display for Notice {
                 f,
                 "this edge comes from a backup or from another namespace, so it does not connect to its hub: if no \
                  other edge pushes with its invitation, annotate the KvsCluster with {MOVED_TO}={uid}"
+            ),
+            Self::TlsChanging => f.write_str(
+                "requests fail until all pods have restarted with the new spec.tls.mode, because each pod serves \
+                 either HTTP or HTTPS: with spec.rollout.canary, that lasts until you run `kubectl kvs promote` or \
+                 revert the change",
             ),
             Self::RestoreSkipped(backup) => write!(
                 f,

@@ -9,6 +9,8 @@ use std::time::Duration;
 use kvs_types::UnixMillis;
 use uuid::Uuid;
 
+use crate::crd::TlsMode;
+
 pub use self::site::{ObservedSites, SiteNamespace};
 
 /// Number of a pod, its claim and its node: 2 for `db-2`.
@@ -150,6 +152,8 @@ pub struct ObservedPod {
     /// Whether it reads the live `ConfigMap`, for fencing and for settings that need no restart. Pods from
     /// templates of older operators do not.
     pub supports_live_config: bool,
+    /// Whether its node serves clients with TLS.
+    pub tls: TlsMode,
 }
 
 /// Whether a pod is ready, by its `Ready` condition.

@@ -3,6 +3,7 @@
 mod conditions;
 mod links;
 mod problems;
+mod ready;
 mod storage;
 
 use std::time::Duration;

@@ -7,7 +7,8 @@ use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodCondition, Volume};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::{Api, ListParams};
 use kube::{Client, Error, ResourceExt as _};
-use kvs_operator_core::names::{CONTAINER, Names, RESTORE};
+use kvs_operator_core::crd::TlsMode;
+use kvs_operator_core::names::{CONTAINER, Names, RESTORE, TLS_DIRECTORY};
 use kvs_operator_core::observed::{ObservedPod, ObservedRestorePod, Outcome, Readiness};
 use kvs_types::UnixMillis;
 
@@ -33,6 +34,18 @@ pub(super) fn observe(pod: &Pod, names: &Names) -> ObservedPod {
         problem: problem(pod),
         scheduled: pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_some()),
         supports_live_config: mounts(pod, &names.live()),
+        tls: tls(pod),
+    }
+}
+
+/// The scheme of the probes would not tell, since service meshes rewrite them.
+fn tls(pod: &Pod) -> TlsMode {
+    let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
+    let mut mounts = containers.flat_map(|container| container.volume_mounts.iter().flatten());
+    if mounts.any(|mount| mount.mount_path == TLS_DIRECTORY) {
+        TlsMode::Secret
+    } else {
+        TlsMode::Off
     }
 }
 

@@ -83,6 +83,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
         let answer = template(chart, values).await;
         expect(answer.is_err(), || format!("{chart} accepts {values}"))?;
     }
+    empty_maps(namespace).await?;
     testbed.scale_operator(0).await?;
     let done = life(testbed, namespace).await;
     // Other scenarios need the shared operator.
@@ -94,6 +95,19 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     Ok(format!(
         "{seen}; {rendered} objects of {right} permutations pass, {wrong} invalid ones rejected"
     ))
+}
+
+/// Removes the last entries of maps. The cluster is paused, so it has no pods.
+async fn empty_maps(namespace: &str) -> Result<(), Failure> {
+    let empty =
+        r#"config={"limits":{}},podLabels={},resources={"limits":{}},service={"annotations":{}}"#;
+    let filled = r#"config.limits.value_size="2MiB",podLabels.a="b",resources.limits.cpu=1,service.annotations.a="b""#;
+    let upgrade = ["upgrade", "--install", "maps", "charts/kvs-cluster", "--set=mode=Paused"];
+    for values in [filled, empty] {
+        helm(&[&upgrade[..], &["-n", namespace, "--wait", "--set-json", values]].concat()).await?;
+    }
+    helm(&["uninstall", "maps", "-n", namespace, "--wait"]).await?;
+    Ok(())
 }
 
 /// Runs Helm.

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::config::site_file;
 use super::{Config, ResourceBuilder, dedup_by, merge, to_json};
 use crate::crd::TlsMode;
-use crate::names::{CLIENT_PORT, CONTAINER, LINK_PORT, PEER_PORT};
+use crate::names::{CLIENT_PORT, CONTAINER, LINK_PORT, PEER_PORT, TLS_DIRECTORY};
 
 /// Readable for owner and group; `fsGroup` sets the group.
 const SECRET_MODE: i32 = 0o440;
@@ -185,7 +185,7 @@ impl ResourceBuilder<'_> {
             mount("identity", "/etc/kvs/identity"),
         ];
         if self.cluster.spec.tls.mode == TlsMode::Secret {
-            mounts.push(mount("tls", "/etc/kvs/tls"));
+            mounts.push(mount("tls", TLS_DIRECTORY));
         }
         mounts.extend(self.ca_bundle().map(|(_, mount, _)| mount));
         mounts.extend(self.invitation().map(|(_, mount, _)| mount));

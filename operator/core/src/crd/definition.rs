@@ -1,10 +1,10 @@
 //! The CRDs.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
-    CustomResourceDefinition, ValidationRule,
+    CustomResourceDefinition, JSON, ValidationRule,
 };
 use kube_core::CustomResourceExt as _;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::{
     KvsBackup, KvsBackupSchedule, KvsCluster, KvsConfigMap, KvsUser, kubernetes, site, storage,
@@ -38,7 +38,7 @@ pub fn definition() -> CustomResourceDefinition {
         ..rule(of)
     });
     let rules = NAME.into_iter().chain([site::REMOVAL]).map(rule).chain(changes);
-    with_kubernetes_checks(with_rules(KvsCluster::crd(), rules))
+    with_kubernetes_checks(with_rules(with_initial_status(KvsCluster::crd()), rules))
 }
 
 /// Adds Kubernetes' own validation of the objects that are rendered from the spec.
@@ -62,9 +62,20 @@ pub fn definitions() -> [CustomResourceDefinition; 5] {
         definition(),
         KvsBackup::crd(),
         with_rules(KvsBackupSchedule::crd(), SCHEDULE.map(rule)),
-        with_rules(KvsUser::crd(), user::NAME.map(rule)),
-        KvsConfigMap::crd(),
+        with_rules(with_initial_status(KvsUser::crd()), user::NAME.map(rule)),
+        with_initial_status(KvsConfigMap::crd()),
     ]
+}
+
+/// Helm and Flux consider an object without a status ready, but wait for one whose generation was not observed.
+fn with_initial_status(mut definition: CustomResourceDefinition) -> CustomResourceDefinition {
+    let schemas = definition.spec.versions.iter_mut().filter_map(|one| one.schema.as_mut());
+    for schema in schemas.filter_map(|schema| schema.open_api_v3_schema.as_mut()) {
+        if let Some(status) = schema.properties.as_mut().and_then(|all| all.get_mut("status")) {
+            status.default = Some(JSON(json!({ "observedGeneration": 0 })));
+        }
+    }
+    definition
 }
 
 /// Adds rules about the whole object, such as its name.
@@ -151,8 +162,6 @@ fn fields(schema: &Value) -> impl Iterator<Item = (&String, &Value)> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     /// The OpenAPI document of an API server with our CRDs.

@@ -58,7 +58,7 @@ pub struct Resources {
 
     /// Resources that the pod may use at most.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(extend("maxProperties" = 8, "x-kubernetes-validations" = rules(&[NAMES])))]
+    #[schemars(extend("maxProperties" = 8, "x-kubernetes-validations" = rules(&[NAMES, USABLE_LIMITS])))]
     pub limits: BTreeMap<String, Quantity>,
 }
 
@@ -67,6 +67,15 @@ const NAMES: (&str, &str) = (
     "self.all(name, name in ['cpu', 'memory', 'ephemeral-storage'] || name.startsWith('hugepages-') || \
      name.matches('^[a-z0-9][-a-z0-9.]*/[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))",
     "write cpu, memory, ephemeral-storage, hugepages-SIZE, or the name of a device with its domain",
+);
+
+/// Kubernetes accepts limits with which no container can run. It treats 0 as no limit.
+const USABLE_LIMITS: (&str, &str) = (
+    "['memory', 'ephemeral-storage'].all(name, !(name in self) || !isQuantity(string(self[name])) || \
+     quantity(string(self[name])).compareTo(quantity('0')) <= 0 || \
+     quantity(string(self[name])).compareTo(quantity('1Mi')) >= 0)",
+    "a pod cannot run with less than 1Mi of memory or ephemeral-storage; write a size such as 512Mi, since 512 \
+     means bytes and 512m means thousandths of a byte",
 );
 
 /// A resource quantity.

@@ -11,9 +11,10 @@ use super::site::{Link, OtherSite};
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct KvsClusterStatus {
-    /// `Available`, `Progressing`, `Degraded`, `Converged`, `StorageReady`, `Paused`, `UpdateAvailable`,
+    /// `Ready`, `Available`, `Progressing`, `Degraded`, `Converged`, `StorageReady`, `Paused`, `UpdateAvailable`,
     /// `Initialized`; and while they apply, `FoundedApart`, `StoreKept`, `RestoreSkipped`, `ReplacementSkipped`,
-    /// `MemberWithoutPod`, `OverrideExpired`, `MonitoringSkipped`, `UnsupportedSize`, `RemoteMember`, `Linked`.
+    /// `MemberWithoutPod`, `OverrideExpired`, `MonitoringSkipped`, `UnsupportedSize`, `RemoteMember`, `Linked`,
+    /// `TlsChanging`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(transform = merge_by_type)]
     pub conditions: Vec<Condition>,

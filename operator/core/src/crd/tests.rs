@@ -236,12 +236,39 @@ fn quantities_are_validated() {
 }
 
 #[test]
+fn limits_with_a_mistaken_unit_are_rejected() {
+    for name in ["memory", "ephemeral-storage"] {
+        let limited =
+            |size: Value| json!({ "resources": { "limits": { name: size, "cpu": "500m" } } });
+        for wrong in [json!("512m"), json!("0.5"), json!(512)] {
+            check(limited(wrong), "such as 512Mi");
+        }
+        for right in [json!("512Mi"), json!("512M"), json!("1288490188800m"), json!(0)] {
+            check_change(json!({}), limited(right), None);
+        }
+    }
+}
+
+#[test]
+fn a_new_object_has_a_status_that_deployment_tools_wait_for() {
+    for kind in ["KvsCluster", "KvsUser", "KvsConfigMap"] {
+        let new = kube_cel::apply_defaults(&kinds::schema(kind), &json!({}));
+        assert_eq!(new["status"]["observedGeneration"], 0, "{kind}");
+    }
+}
+
+#[test]
+fn settings_have_the_default_that_server_side_apply_needs() {
+    assert_eq!(schema()["properties"]["spec"]["properties"]["config"]["default"], json!({}));
+}
+
+#[test]
 fn every_rule_has_a_test() {
     // A new rule changes this number, as a reminder to test it. Rules of settings derive from the node's own
     // patterns.
     let mut schema = schema();
     schema["properties"]["spec"]["properties"]["config"].take();
-    assert_eq!(schema.to_string().matches("\"rule\":").count(), 113);
+    assert_eq!(schema.to_string().matches("\"rule\":").count(), 114);
 }
 
 #[test]

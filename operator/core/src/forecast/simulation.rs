@@ -237,6 +237,7 @@ impl<'a> Simulation<'a> {
             problem: None,
             scheduled: true,
             supports_live_config: true,
+            tls: self.desired.tls,
         };
         self.observed.pods.insert(ordinal, pod);
         let claim =

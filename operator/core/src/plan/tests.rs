@@ -19,7 +19,7 @@ use kvs_types::UnixMillis;
 use uuid::Uuid;
 
 use super::*;
-use crate::crd::Retain;
+use crate::crd::{Retain, TlsMode};
 use crate::names::Names;
 use crate::observed::{
     Departure, Membership, NodePhase, ObservedClaim, ObservedMember, ObservedPeer, ObservedPod,
@@ -35,6 +35,7 @@ fn desired(replicas: u32) -> DesiredState {
         join_only: false,
         replicas,
         mode: Mode::Running,
+        tls: TlsMode::Off,
         forget: BTreeSet::new(),
         fenced: BTreeSet::new(),
         size: 1 << 30,
@@ -100,6 +101,7 @@ fn pod() -> ObservedPod {
         problem: None,
         scheduled: true,
         supports_live_config: true,
+        tls: TlsMode::Off,
     }
 }
 

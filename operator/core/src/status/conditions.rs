@@ -8,7 +8,7 @@ use kvs_types::UnixMillis;
 
 use self::ConditionStatus::{False, True};
 use super::storage::{self, RESIZE_PENDING};
-use super::{StatusInput, all_in_sync, links, problems, since, time};
+use super::{StatusInput, all_in_sync, links, problems, ready, since, time};
 use crate::crd::{KvsCluster, KvsClusterStatus, MemberState, MemberStatus, Mode};
 use crate::notice::Notice;
 use crate::observed::{Effect, ObservedPod, StoreState};
@@ -34,8 +34,8 @@ pub(super) enum ConditionStatus {
 pub(super) struct ConditionDraft {
     kind: &'static str,
     status: ConditionStatus,
-    reason: &'static str,
-    message: String,
+    pub(super) reason: &'static str,
+    pub(super) message: String,
 }
 
 pub(super) fn draft(
@@ -61,6 +61,7 @@ pub(super) fn conditions(
         initialized(input),
         paused(input),
         progressing(input),
+        ready::condition(input, members, notices),
         storage::condition(input, failures),
         update(input),
     ];
@@ -159,7 +160,7 @@ fn available(input: &StatusInput<'_>) -> ConditionDraft {
     draft(kind, False, "NoPodReady", format!("no pod is ready{}", why.unwrap_or_default()))
 }
 
-fn converged(input: &StatusInput<'_>, members: &[MemberStatus]) -> ConditionDraft {
+pub(super) fn converged(input: &StatusInput<'_>, members: &[MemberStatus]) -> ConditionDraft {
     let replicas = input.observed.set.as_ref().map_or(0, |set| set.replicas);
     if replicas == 0 {
         return draft("Converged", False, "NotRunning", "no node is running");
@@ -304,7 +305,7 @@ fn paused(input: &StatusInput<'_>) -> ConditionDraft {
     }
 }
 
-fn progressing(input: &StatusInput<'_>) -> ConditionDraft {
+pub(super) fn progressing(input: &StatusInput<'_>) -> ConditionDraft {
     let Some(kind) = input.plan.kind else { return draft("Progressing", False, "Settled", "") };
     let step = input.plan.step.as_ref().map(ToString::to_string);
     let wait = || {

@@ -1,10 +1,12 @@
 mod failures;
 mod links;
+mod ready;
 
 use serde_json::json;
 
 use super::*;
 
+use crate::crd::TlsMode;
 use crate::observed::{
     ClusterFileState, Departure, Membership, NodePhase, ObservedClaim, ObservedMember,
     ObservedPeer, ObservedPod, ObservedSites,
@@ -201,6 +203,7 @@ fn starting_pod() -> ObservedPod {
         problem: None,
         scheduled: true,
         supports_live_config: true,
+        tls: TlsMode::Off,
     }
 }
 

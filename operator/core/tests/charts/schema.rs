@@ -83,7 +83,7 @@ A cluster of Kalzu KVS, a replicated key-value store. It needs the operator of t
 
 ```sh
 helm install db charts/kvs-cluster --set storage.size=20Gi
-kubectl wait kvs/db --for=condition=Converged --timeout=2m
+kubectl wait kvs/db --for=condition=Ready --timeout=10m
 ```
 
 Uninstalling deletes the KvsCluster. Its disks and identity stay unless `storage.retain` is `Delete`, and a cluster of

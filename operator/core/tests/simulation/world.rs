@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use kvs_operator_core::crd::TlsMode;
 use kvs_operator_core::desired::DesiredState;
 use kvs_operator_core::observed::{
     ClusterFileState, ObservedClaim, ObservedKeyring, ObservedPod, ObservedRestorePod,
@@ -254,6 +255,7 @@ impl World {
             problem: problem.map(str::to_owned),
             scheduled,
             supports_live_config: true,
+            tls: TlsMode::Off,
         }
     }
 

@@ -1,0 +1,90 @@
+//! What Helm, Flux and `kubectl wait` see.
+
+use super::*;
+use crate::crd::Mode;
+use crate::observed::Readiness;
+
+fn serving() -> ObservedState {
+    let pod = ObservedPod { ready: Readiness::Since(UnixMillis(0)), ..starting_pod() };
+    let pods = (0..3).map(|at| (at, pod.clone())).collect();
+    let nodes = [node(0, None, &[1, 2]), node(1, None, &[0, 2]), node(2, None, &[0, 1])];
+    ObservedState { pods, ..of(3, nodes) }
+}
+
+fn blocked(kind: OperationKind, reason: BlockedReason) -> Plan {
+    let wait = BlockedStep { kind, step: "restart pod 1".into(), reason };
+    Plan { kind: Some(kind), blocked: vec![wait], ..Plan::default() }
+}
+
+fn at_canary() -> Plan {
+    blocked(OperationKind::Rollout, BlockedReason::CanaryNotPromoted("t".into()))
+}
+
+fn is_ready(mode: Mode, observed: &ObservedState, plan: &Plan) -> bool {
+    let mut cluster = cluster();
+    cluster.spec.mode = mode;
+    condition(&status(&input(&cluster, observed, plan)), "Ready").0 == "True"
+}
+
+#[test]
+fn a_cluster_in_sync_is_not_ready_while_a_change_is_pending() {
+    let begun = Plan { kind: Some(OperationKind::Rollout), ..Plan::default() };
+    let invalid = blocked(OperationKind::Rollout, BlockedReason::InvalidConfig(String::new()));
+    assert!(is_ready(Mode::Running, &serving(), &Plan::default()));
+    assert!(!is_ready(Mode::Running, &serving(), &begun));
+    assert!(!is_ready(Mode::Running, &serving(), &invalid));
+}
+
+#[test]
+fn a_cluster_without_pods_is_ready_only_if_it_is_stopped() {
+    let (empty, settled) = (ObservedState::default(), Plan::default());
+    assert!(!is_ready(Mode::Running, &empty, &settled));
+    assert!(is_ready(Mode::Paused, &empty, &settled));
+    assert!(is_ready(Mode::Hibernated, &empty, &settled));
+    assert!(!is_ready(Mode::Hibernated, &serving(), &settled));
+}
+
+#[test]
+fn canaries_have_to_serve() {
+    let mut observed = serving();
+    assert!(is_ready(Mode::Running, &observed, &at_canary()));
+    observed.pods.insert(2, starting_pod());
+    assert!(!is_ready(Mode::Running, &observed, &at_canary()));
+}
+
+#[test]
+fn a_cluster_with_a_fenced_node_is_ready_unless_that_blocks_a_rollout() {
+    let mut observed = serving();
+    observed.pods.insert(2, starting_pod());
+    observed.fenced.insert(2);
+    let fenced = |kind| blocked(kind, BlockedReason::Fenced(2));
+    assert!(is_ready(Mode::Running, &observed, &fenced(OperationKind::Fence)));
+    assert!(!is_ready(Mode::Running, &observed, &fenced(OperationKind::Rollout)));
+}
+
+#[test]
+fn a_change_of_the_scheme_is_announced_and_degrades_a_canary() {
+    for (old, new) in [(TlsMode::Off, TlsMode::Secret), (TlsMode::Secret, TlsMode::Off)] {
+        let (mut cluster, mut observed) = (cluster(), serving());
+        cluster.spec.tls.mode = new;
+        observed.pods.values_mut().for_each(|pod| pod.tls = old);
+        let planned = forecast::forecast(&DesiredState::new(&cluster, "new"), &observed);
+        assert!(planned.notices.concat().contains("requests fail until"));
+
+        observed.pods.get_mut(&2).unwrap().tls = new;
+        let mixed = status(&input(&cluster, &observed, &at_canary()));
+        assert_eq!(condition(&mixed, "Degraded"), ("True".into(), "TlsChanging".into()));
+        assert_eq!(condition(&mixed, "Ready").0, "False");
+    }
+}
+
+#[test]
+fn the_message_says_why_a_canary_does_not_start() {
+    let mut observed = serving();
+    observed
+        .pods
+        .insert(2, ObservedPod { problem: Some("Unschedulable".into()), ..starting_pod() });
+    let all = status(&input(&cluster(), &observed, &at_canary())).conditions;
+    let ready = all.iter().find(|one| one.type_ == "Ready").unwrap();
+    assert_eq!(ready.message, "pod 2: Unschedulable");
+}
