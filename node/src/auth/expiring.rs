@@ -20,8 +20,7 @@ const MAX_NOTICE: Duration = Duration::from_hours(30 * 24);
 const MIN_LIFETIME: Duration = Duration::from_hours(48);
 /// Long enough for a job that runs daily.
 const REMEMBERED_FOR: Duration = Duration::from_hours(25);
-/// A request within this time shows that a renewed credential has not reached its program. An open stream does not, since
-/// it keeps the credential with which it began.
+/// A request within this time shows that a renewed credential has not reached its program.
 const RECENT: Duration = Duration::from_mins(10);
 const MAX_REMEMBERED: usize = 10_000;
 
@@ -44,8 +43,9 @@ pub(super) struct ExpiringCredentials(Mutex<Uses>);
 #[derive(Clone)]
 struct LastUse {
     user: AuthenticatedUser,
-    any: UnixMillis,
-    request: Option<UnixMillis>,
+    at: UnixMillis,
+    /// A follower keeps the credential with which its stream began, also for reloads, and reads the renewed one at its end.
+    had_stream: bool,
 }
 
 impl ExpiringCredentials {
@@ -62,12 +62,10 @@ impl Authenticator {
             return;
         }
         let mut uses = self.expiring.lock();
-        let first = || LastUse { user: user.clone(), any: now, request: None };
+        let first = || LastUse { user: user.clone(), at: now, had_stream: false };
         let last = uses.entry((exp, sub, jti)).or_insert_with(first);
-        last.any = now;
-        if how == Use::Request {
-            last.request = Some(now);
-        }
+        last.at = now;
+        last.had_stream |= how == Use::OpenStream;
         if uses.len() > MAX_REMEMBERED {
             uses.pop_last();
         }
@@ -79,7 +77,7 @@ impl Authenticator {
         uses.retain(|(end, ..), last| {
             // A clock that was corrected can end the notice.
             expires_soon(last.user.claims.iat.millis(), end.millis(), now)
-                && now.since(last.any) < REMEMBERED_FOR
+                && now.since(last.at) < REMEMBERED_FOR
         });
         let candidates: Vec<LastUse> = uses.values().cloned().collect();
         drop(uses);
@@ -87,8 +85,8 @@ impl Authenticator {
             return Vec::new();
         }
         let renewed = self.ends_of_renewals(now);
-        let is_needed = |LastUse { user, request, .. }: &LastUse| {
-            request.is_some_and(|at| now.since(at) < RECENT)
+        let is_needed = |LastUse { user, at, had_stream }: &LastUse| {
+            !had_stream && now.since(*at) < RECENT
                 || renewed.get(&user.claims.sub).is_none_or(|end| *end <= user.claims.exp)
         };
         let needed = candidates.into_iter().filter(is_needed);

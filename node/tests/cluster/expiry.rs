@@ -71,12 +71,13 @@ async fn a_long_lived_token_is_reported_while_requests_use_it_near_its_end() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_token_of_an_open_stream_is_reported_until_it_has_a_successor() {
     let store = Store::start().await;
-    let _live = store.client("30d").live("shop").await.unwrap();
+    let follower = store.client("30d");
+    let _live = follower.live("shop").await.unwrap();
     store.clock.pass(27 * DAY);
     store.run("put shop/a 1");
     wait::until("the node warns", async || store.warns().await).await;
     store.client("30d");
-    store.clock.pass(27 * DAY + HOUR);
+    follower.whoami().await.unwrap();
     assert!(!store.warns().await);
 }
 
