@@ -199,7 +199,7 @@ impl Common {
             ));
         }
         let file = plan_file::read(path)?;
-        Ok((file.target, Origin::PlanFile(file.fingerprints)))
+        Ok((file.target, Origin::PlanFile(file.basis)))
     }
 
     async fn review<'a>(

@@ -1,11 +1,13 @@
 //! The file of `kvs plan --out`. It has the new values, and of the old ones only a hash of their versions.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Read as _};
 use std::path::Path;
 
 use kvs_system::draft::{self, PRIVATE, Survives};
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
 use super::plan::Plan;
 use super::target::Target;
@@ -18,14 +20,41 @@ const START: &[u8] = br#"{"kvs_plan":"#;
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct PlanFile<T = Target> {
     kvs_plan: u32,
-    /// What each stage had when the plan was made.
-    pub(super) fingerprints: Vec<String>,
+    pub(super) basis: Basis,
     pub(super) target: T,
+}
+
+/// What a plan was made from.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Basis {
+    /// They identify the store, whose own id a pipeline may not read.
+    nodes: BTreeSet<Uuid>,
+    /// What each stage had.
+    fingerprints: Vec<String>,
+}
+
+impl Basis {
+    /// Why the stage with this index is not as it was planned.
+    pub(super) fn mismatch(&self, at: usize, plan: &Plan<'_>) -> Option<String> {
+        let prefix = plan.prefix();
+        if !plan.state.nodes.iter().any(|node| self.nodes.contains(&node.id)) {
+            return Some(format!(
+                "the plan for {prefix} was made for another store; check the server"
+            ));
+        }
+        (self.fingerprints.get(at) != Some(&plan.state.fingerprint())).then(|| {
+            format!(
+                "{prefix} has changed since the plan was made; make a new one with `kvs plan --out`"
+            )
+        })
+    }
 }
 
 pub(super) fn write(path: &Path, target: &Target, plans: &[Plan<'_>]) -> CommandResult {
     let fingerprints = plans.iter().map(|plan| plan.state.fingerprint()).collect();
-    let mut content = serde_json::to_vec(&PlanFile { kvs_plan: FORMAT, fingerprints, target })?;
+    let nodes = plans.iter().flat_map(|plan| &plan.state.nodes).map(|node| node.id).collect();
+    let basis = Basis { nodes, fingerprints };
+    let mut content = serde_json::to_vec(&PlanFile { kvs_plan: FORMAT, basis, target })?;
     content.push(b'\n');
     draft::replace(path, &content, PRIVATE, Survives::OldOrNew)
         .map_err(|error| Failure::new(format!("cannot write {}: {error}", path.display())))
@@ -48,7 +77,7 @@ pub(super) fn read(path: &Path) -> Result<PlanFile, Failure> {
     };
     let content = fs::read(path).map_err(|error| unusable(&error))?;
     let file: PlanFile = serde_json::from_slice(&content).map_err(|error| unusable(&error))?;
-    if file.kvs_plan != FORMAT || file.fingerprints.len() != file.target.stages.len() {
+    if file.kvs_plan != FORMAT || file.basis.fingerprints.len() != file.target.stages.len() {
         return Err(unusable(&"it has another format"));
     }
     Ok(file)

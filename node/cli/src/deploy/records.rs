@@ -37,8 +37,8 @@ enum Action {
     List(List),
     /// Show which nodes and edges have a deployment
     ///
-    /// The exit code is 5 if some lack it. It is 1 if the keys on this node differ from the current deployment, or if this
-    /// one has failed its check or was undone.
+    /// The exit code is 5 if some lack it, or its values have not passed their check. It is 1 if the keys on this node differ
+    /// from the current deployment, or if this one has failed its check or was undone.
     Status {
         #[command(flatten)]
         wait: WaitOptions,
@@ -230,7 +230,13 @@ async fn show(writer: Writer<'_>, found: &Deployment, reveal: RevealOptions) -> 
         print_record(&details.deployment)?;
     }
     let changes = masked(writer.client, &found.prefix, &details.changes, reveal.reveal()).await;
-    changes.iter().try_for_each(|change| change.print(is_json))
+    changes.iter().try_for_each(|change| change.print(is_json))?;
+    if (changes.len() as u64) < found.created + found.changed + found.deleted {
+        output::notice(
+            "some changes are not shown: you may not read them, or they have not reached this node",
+        );
+    }
+    Ok(())
 }
 
 fn print_record(deployment: &Deployment) -> CommandResult {

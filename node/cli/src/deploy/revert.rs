@@ -1,6 +1,6 @@
 //! `kvs rollback --to DEPLOYMENT` and `kvs deployment undo`. The node computes and writes both, as it does for the console.
 
-use kvs_client::{Deployment, DeploymentRequest};
+use kvs_client::{Deployment, DeploymentRequest, ErrorCode};
 use kvs_system::text::escaped;
 
 use super::changes::{KeyChange, Totals};
@@ -61,9 +61,16 @@ impl Revert<'_> {
         let preview = preview.map_err(|error| Failure::for_key(prefix, error))?;
         let changes = access::masked(client, prefix, &preview.changes, self.reveal).await;
         output::even_if_closed(self.print(prefix, &changes))?;
+        let violates =
+            preview.refusals.iter().any(|it| it.problem.code() == ErrorCode::SchemaViolated);
+        let advice = if violates {
+            " To restore the earlier schema too, revert the commit and apply it."
+        } else {
+            ""
+        };
         review::refuse(
             preview.refusals.iter().map(refusals::describe).collect(),
-            "Nothing was changed.",
+            &format!("Nothing was changed.{advice}"),
         )?;
         if self.dry_run {
             return Ok(());

@@ -10,6 +10,7 @@ use super::check::Check;
 use super::delivery::unreachable_sites;
 use super::git::{self, Git, Order};
 use super::plan::{ANNOUNCEMENT_MESSAGE, BARRIER_MESSAGE, Plan, guarding};
+use super::plan_file::Basis;
 use super::refusals::{self, Allowed};
 use super::state::{Caller, State};
 use super::target::{Retention, Target};
@@ -26,8 +27,7 @@ const LISTED: usize = 20;
 #[derive(Debug)]
 pub(super) enum Origin {
     Files(Git),
-    /// It has the fingerprint of each stage.
-    PlanFile(Vec<String>),
+    PlanFile(Basis),
 }
 
 #[derive(Debug)]
@@ -117,14 +117,7 @@ impl<'a> Review<'a> {
 
     async fn of_origin(&self, at: usize, plan: &Plan<'_>) -> Result<Option<String>, Failure> {
         match self.origin {
-            Origin::PlanFile(fingerprints) => Ok((fingerprints.get(at)
-                != Some(&plan.state.fingerprint()))
-            .then(|| {
-                format!(
-                    "{} has changed since the plan was made; make a new one with `kvs plan --out`",
-                    plan.prefix()
-                )
-            })),
+            Origin::PlanFile(basis) => Ok(basis.mismatch(at, plan)),
             Origin::Files(_) if self.allowed.any_commit => Ok(None),
             Origin::Files(git) => {
                 let Some(deployed) = self.commit_to_follow(plan).await? else { return Ok(None) };

@@ -236,12 +236,23 @@ impl<'a> Rollout<'a> {
         Ok(())
     }
 
+    /// The id of the current deployment of its prefix, if another rollout has written that.
+    async fn later_apply(&self, own: &Deployment) -> Option<String> {
+        let current =
+            self.writer.client.delivery(&own.prefix, None, false).await.ok()?.deployment?;
+        (current.rollout.is_some() && current.rollout != own.rollout).then_some(current.id)
+    }
+
     async fn undo(&self, written: &Written<'_>, reason: &str) -> Failure {
         let mut kept = Vec::new();
         for (plan, deployment) in written.iter().rev() {
             let (prefix, list) = (plan.prefix(), self.writer.command("list", plan.prefix()));
             if !self.writer.undo_stage(plan, deployment).await {
                 kept.push(format!("The undo has failed for {prefix}; see: {list}"));
+                if let Some(later) = self.later_apply(deployment).await {
+                    kept.push(format!("Another job has applied {later} there, and relies on the stages before it, so they stay."));
+                    break;
+                }
             } else if let Some(earlier) =
                 plan.state.unchecked_origin.as_ref().filter(|it| it.id != deployment.id)
             {

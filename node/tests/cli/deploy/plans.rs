@@ -384,3 +384,15 @@ fn a_folder_that_moves_to_a_deployment_of_its_own_is_safe_from_the_earlier_one()
     shop.remove("pay/fee");
     prints(&shop.apply("").code(1), ["overlaps shop/pay"]);
 }
+
+#[test]
+fn a_plan_file_is_only_for_its_own_store() {
+    let (staging, production) = (Shop::new(), Shop::new());
+    staging.write([("db", "1")]);
+    staging.plan("--out saved").success();
+    prints(
+        &staging.kvs(&format!("apply saved --yes --server {}", production.url)).code(1),
+        ["another store"],
+    );
+    staging.run("apply saved --yes");
+}

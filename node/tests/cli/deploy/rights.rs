@@ -143,3 +143,13 @@ fn advice_for_an_administrator_omits_the_token_of_the_pipeline() {
     let advice = stderr(&shop.apply("--token-file ci.tok").success());
     assert!(advice.contains("kvs retention set") && !advice.contains("ci.tok"), "{advice}");
 }
+
+#[test]
+fn a_deployment_says_that_it_has_changes_which_are_not_shown() {
+    let shop = Shop::with_accounts();
+    shop.admin("apply config --under shop --yes");
+    let show = format!("deployment show shop {}", shop.user("ann", "read:shop"));
+    shop.kvs(&show).success().stderr("");
+    shop.admin("chmod cdwr-------- shop/tax");
+    prints(&shop.kvs(&show).success(), ["cart", "some changes are not shown"]);
+}
