@@ -186,6 +186,11 @@ impl Invitation {
         self.enrolment.is_some() && self.name == NAME_PLACEHOLDER
     }
 
+    /// The part of the secret that all enrolment files of a hub share.
+    pub fn salt(&self) -> Option<&str> {
+        self.enrolment.as_ref()?.split('.').next()
+    }
+
     pub fn for_device(self, name: &str) -> Result<Self, InvitationError> {
         Ok(Self { name: name.to_owned(), grant: self.grant.for_device(name)?, ..self })
     }

@@ -1,5 +1,6 @@
 //! `kvs edge`.
 
+mod change;
 mod enrolment;
 mod image;
 mod invite;

@@ -1,7 +1,7 @@
 //! `kvs edge`.
 
 use super::growth::start;
-use crate::support::{Machine, one_line, stderr, wait};
+use crate::support::{Machine, one_line, stderr, stdout, wait};
 
 #[test]
 fn a_store_joins_without_losing_keys_of_its_own_and_leaves_with_all() {
@@ -111,4 +111,44 @@ fn a_repeated_invitation_uploads_local_keys_only_by_force() {
     hub.kvs(["get", "one/a"]).assert().failure();
     shop.run(["edge", "join", "shop.edge", "--force"]);
     assert_eq!(hub.run(["get", "two/a"]), "1\n");
+}
+
+/// A device that has enrolled as `shop-1` at the first of these hubs. The file of each hub is `NAME.edge`.
+fn enrolled_at(hubs: &[&str]) -> Machine {
+    let machine = Machine::new();
+    for hub in hubs {
+        let url = start(&machine, hub, "");
+        let options =
+            format!("--names shop-* --uses 9 --push shops/{{name}} --hub {url} --local {hub}");
+        let mut create = machine.kvs(["edge", "enrolment", "create", "shops"]);
+        machine.file(
+            &format!("{hub}.edge"),
+            &stdout(&create.args(options.split(' ')).assert().success()),
+        );
+    }
+    start(&machine, "shop", "");
+    machine.run(["edge", "join", &format!("{}.edge", hubs[0]), "shop", "--name", "shop-1"]);
+    machine
+}
+
+#[test]
+fn a_device_moves_to_another_hub_and_can_leave_and_return_under_its_name() {
+    let machine = enrolled_at(&["old", "new"]);
+    let join = ["edge", "join", "new.edge", "shop", "--name", "shop-1"];
+    one_line(&machine.kvs(join).assert().code(1), ["kvs edge leave", "nothing was changed"]);
+    for _ in 0..2 {
+        machine.run(["edge", "leave", "--local", "shop", "--yes"]);
+        machine.run(join);
+    }
+}
+
+#[test]
+fn a_new_name_strands_no_writes_silently() {
+    let machine = enrolled_at(&["hub"]);
+    machine.run(["user", "disable", "shop-1", "--local", "hub"]);
+    machine.run(["put", "shops/shop-1/unsent", "1", "--local", "shop"]);
+    let mut join = machine.kvs(["edge", "join", "hub.edge", "shop", "--name", "shop-2"]);
+    one_line(&join.assert().code(1), ["lacks 1 write", "--force"]);
+    let status = stdout(&join.arg("--force").assert().success());
+    assert!(status.contains("unsent writes in shops/shop-1"), "{status}");
 }

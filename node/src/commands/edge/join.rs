@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
+use futures_util::future::OptionFuture;
 use kvs_cli::config::edit;
 use kvs_cli::remote::Remote;
 use kvs_cli::{CommandResult, Failure, format, output, terminal};
@@ -21,6 +22,7 @@ use kvs_system::time::{Clock as _, SystemClock, monotonic};
 use reqwest::Method;
 use serde_json::{Value, json};
 
+use super::change::Change;
 use super::{image, status};
 use crate::commands::cluster::own_node::{Changes, OwnNode};
 use crate::commands::cluster::until_restarted;
@@ -77,9 +79,13 @@ impl Join {
         let node = OwnNode::find_or_create(self.config.as_deref(), environment, Vec::new())?;
         let client = node.client()?;
         let invitation = self.named(invitation, &node, client.as_ref()).await?;
+        let old = load_invitation(&node.settings.data_dir.join(FILE)).ok();
+        let status = OptionFuture::from(client.as_ref().map(status::after_contact)).await.flatten();
+        let change = Change { old, new: &invitation, status };
+        change.check(self.force)?;
         // A stopped node may be prepared far from its hub.
         if let Some(client) = &client {
-            check_stores(&invitation, client)
+            check_stores(&invitation, client, change.keeps_name())
                 .await
                 .map_err(|reason| Failure::new(format!("{reason}; nothing was changed")))?;
         }
@@ -155,7 +161,7 @@ fn small_caches(settings: &Settings) -> Changes {
     small.into_iter().flatten().collect()
 }
 
-async fn check_stores(invitation: &Invitation, own: &Client) -> Result<(), String> {
+async fn check_stores(invitation: &Invitation, own: &Client, is_known: bool) -> Result<(), String> {
     let health = own.full().health().await.map_err(|error| error.to_string())?;
     if health.format < Some(Format::Four.number()) {
         return Err("an edge needs data format 4; run `kvs cluster upgrade` first".to_owned());
@@ -166,7 +172,6 @@ async fn check_stores(invitation: &Invitation, own: &Client) -> Result<(), Strin
             "this store has invited an edge of this name, and cannot be its own edge".to_owned()
         );
     }
-    let is_known = status::known_name(own).await.as_ref() == Some(&invitation.name);
     check_hub(&with_named_files(invitation.clone())?, is_known)
         .await
         .map_err(|fault| fault.to_string())

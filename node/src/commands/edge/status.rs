@@ -35,7 +35,12 @@ pub(super) async fn of(client: &Client) -> Result<EdgeStatus, ClientError> {
 
 /// The name under which the node has reached a hub.
 pub(super) async fn known_name(own: &Client) -> Option<String> {
-    of(own).await.ok().filter(|status| status.last_contact.is_some()).map(|status| status.name)
+    Some(after_contact(own).await?.name)
+}
+
+/// The status, if the node has reached a hub.
+pub(super) async fn after_contact(own: &Client) -> Option<EdgeStatus> {
+    of(own).await.ok().filter(|status| status.last_contact.is_some())
 }
 
 /// Fails with the error of the status.

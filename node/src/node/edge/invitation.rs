@@ -36,9 +36,7 @@ impl Node {
                 .for_device(&name)
                 .map_err(|error| format!("{error}; join with `--name NAME`"))?;
         }
-        if let Some(salt) =
-            invitation.enrolment.as_ref().and_then(|secret| secret.split('.').next())
-        {
+        if let Some(salt) = invitation.salt() {
             // It is the same on all nodes of the store and at each attempt, with no file of its own that could be lost.
             let material = self.with_digest_key(|key| {
                 [key.bytes(), salt.as_bytes(), invitation.name.as_bytes()].concat()

@@ -10,8 +10,10 @@ use std::time::Duration;
 
 use kvs_core::Format;
 use kvs_edge::invitation::Invitation;
-use kvs_edge::mirror::{Fault, Host as _, Mirror};
+use kvs_edge::is_within;
+use kvs_edge::mirror::{Fault, Host as _, Mirror, State};
 use kvs_edge::receipt::{Run, RunId};
+use kvs_edge::status::Direction;
 use tokio::time::sleep;
 
 use super::host::MirrorHost;
@@ -200,6 +202,22 @@ async fn mirror(node: &Arc<Node>, run: Run, invitation: &Invitation, own: Box<Ow
     }
 }
 
+/// Leaves an event, which the hub gets too, if the invitation ends pushed prefixes that have pending writes.
+async fn note_stranded_writes(node: &Node, state: &mut State, invitation: &Invitation) {
+    let (pushed, mut ended) = (&state.grant(invitation).push, state.clone());
+    ended.status.prefixes.retain(|at| {
+        at.direction == Direction::Push && !pushed.iter().any(|new| is_within(&at.prefix, new))
+    });
+    let prefixes: Vec<&str> = ended.status.prefixes.iter().map(|at| at.prefix.as_str()).collect();
+    if !prefixes.is_empty() && node.pending_writes(&ended).await.ok() != Some(0) {
+        let text = format!(
+            "unsent writes in {} stay at this edge, which no longer pushes there: move them to a pushed prefix",
+            prefixes.join(", ")
+        );
+        state.status.note(node.database.now(), text);
+    }
+}
+
 async fn take_over(
     node: &Arc<Node>,
     run: Run,
@@ -211,6 +229,7 @@ async fn take_over(
         own.state.note_has_left();
     }
     let since = host.separate().await?;
+    note_stranded_writes(node, &mut own.state, invitation).await;
     match recovery::find_copies(node, &own.state, invitation.grant.shared).await {
         Some(found) => own.state.recover(found, invitation, since),
         None => own.state.follow(invitation, since),
