@@ -88,3 +88,15 @@ async fn a_member_that_is_cut_off_names_the_seed_that_it_has_lost() {
     reason_has(&staying, &["it reaches no other member", &seed]).await;
     staying.logs(["WARN", "no answer from the seed", &seed]).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sync_fails_on_a_node_that_has_never_reached_its_cluster() {
+    let site = Site::new();
+    let [home, _] = site.cluster("join_only: true\n");
+    let node = home.start();
+    node.wait_for_status("anything", |_| true).await;
+    let error = || String::from_utf8(home.attempt(["cluster", "sync"]).stderr).unwrap();
+    assert!(error().contains("has not joined its cluster"), "{}", error());
+    node.kill();
+    assert!(error().contains("admin.sock"), "{}", error());
+}

@@ -152,7 +152,7 @@ fn row(name: String, peer: &PeerStatus) -> [String; 7] {
     [
         name,
         state(peer),
-        peer.life.as_deref().map_or_else(none, |life| phase(life).to_owned()),
+        peer.life.as_deref().filter(|_| !is_gone).map_or_else(none, |life| phase(life).to_owned()),
         // The lag of remote members is known only for their whole site.
         if is_gone || peer.remote { none() } else { lag(peer) },
         peer.agreed_age.map_or_else(none, ago),

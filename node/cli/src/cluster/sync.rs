@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::Args;
-use kvs_client::Repair;
-use kvs_client::full::{ClusterStatus, PeerStatus};
+use kvs_client::full::{ClusterStatus, PeerStatus, Phase};
+use kvs_client::{Client, Repair};
 use kvs_system::config::Environment;
 use kvs_system::time::monotonic;
 use kvs_types::UnixMillis;
@@ -62,6 +62,7 @@ struct Comparison {
 impl Sync {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.node_client(environment)?;
+        self.expect_members(&client).await?;
         let first = client.full().sync().await?;
         let mut pending: BTreeSet<Uuid> = first.other_members().map(|peer| peer.id).collect();
         if pending.is_empty() {
@@ -98,6 +99,26 @@ impl Sync {
             "not compared with {}; see `kvs cluster status`",
             failed.join(", ")
         )))
+    }
+
+    /// A node without the data of its cluster does not know the members either.
+    async fn expect_members(&self, client: &Client) -> CommandResult {
+        loop {
+            let status = client.full().cluster().await?;
+            let is_empty = matches!(
+                Phase::from_name(&status.life),
+                Phase::Uninitialized | Phase::Bootstrapping
+            );
+            if !is_empty || status.other_members().next().is_some() {
+                return Ok(());
+            }
+            if !self.wait || status.has_left() {
+                return Err(Failure::new(
+                    "this node has not joined its cluster; see `kvs cluster status`",
+                ));
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
     }
 
     /// `None` while the comparison runs; an error if there is none.

@@ -162,8 +162,8 @@ fn check_reachable(seeds: &[Seed]) -> CommandResult {
         }
     }
     Err(Failure::new(format!(
-        "cannot reach the node of this invitation at {reason}; check that it runs, and the firewall; \
-         nothing was changed"
+        "cannot reach the node of this invitation at {reason}; check that it runs, and the firewall; if this \
+         machine reaches it at another address, run `kvs cluster invite --address IP` there; nothing was changed"
     )))
 }
 

@@ -60,7 +60,7 @@ fn unreachable(name: &str, peer: &PeerStatus) -> Problem {
     Problem::new(
         Code::PeerUnreachable,
         format!("{name} is unreachable{detail}"),
-        "start it, or check the network; reads and writes go on without it. Only if it is lost for good, remove it from the cluster",
+        "start it, or check the network, and that both have the current cluster file; reads and writes go on without it. Only if it is lost for good, remove it from the cluster",
     )
 }
 
