@@ -193,15 +193,19 @@ impl<T: DeserializeOwned + Send + Sync + 'static> Binder<T> {
         }
         let content = self.shared.read().snapshot();
         self.revision = content.revision;
-        match self.new_value(&content.items) {
+        match self.new_value(&content) {
             Ok(value) => self.publish(value, content),
             Err(invalid) => self.shared.update(|state| state.reject(invalid)),
         }
     }
 
     /// `None` if the document is that of the current value.
-    fn new_value(&mut self, items: &Items) -> Result<Option<T>, InvalidConfig> {
-        let (document, stored) = self.conversion.document(items)?;
+    fn new_value(&mut self, content: &Snapshot) -> Result<Option<T>, InvalidConfig> {
+        if content.is_emptied {
+            let error = DecodeError::new("it has had no keys since a reset");
+            return Err(self.conversion.invalid(&error));
+        }
+        let (document, stored) = self.conversion.document(&content.items)?;
         if document == self.document {
             return Ok(None);
         }

@@ -101,6 +101,8 @@ pub(super) struct Effects {
     pub(super) freshness: Option<Freshness>,
     /// Whether a load has ended.
     pub(super) has_loaded: bool,
+    /// Whether that load has replaced the items, instead of being merged into them.
+    pub(super) has_replaced: bool,
     /// The longest time until the next reload.
     pub(super) reload_within: Option<Duration>,
 }
@@ -328,6 +330,7 @@ impl Replica {
             self.buffer.entry(name.clone()).or_insert(None);
         }
         (self.load, self.is_loaded) = (None, true);
+        effects.has_replaced = true;
         effects.note_load(RELOAD_INTERVAL);
     }
 

@@ -25,6 +25,8 @@ pub(super) struct State {
     /// Grows with each publication, and at the end of each load.
     pub(super) revision: u64,
     kind: Kind,
+    /// Whether a reset has removed all that a node had delivered, and nothing has arrived since.
+    is_emptied: bool,
     /// The names that [`Live::changed`](super::Live::changed) has yet to return, and whether each had a value before.
     pub(super) unreported: BTreeMap<String, bool>,
     /// The content of which a binding has its value, unless that is of the defaults alone.
@@ -51,6 +53,7 @@ pub(super) struct Snapshot {
     pub(super) items: Items,
     pub(super) revision: u64,
     pub(super) current_at: Option<u64>,
+    pub(super) is_emptied: bool,
 }
 
 impl Shared {
@@ -59,6 +62,7 @@ impl Shared {
             replica: Replica::new(prefix),
             revision: 0,
             kind,
+            is_emptied: false,
             unreported: BTreeMap::new(),
             valid: None,
             invalid: None,
@@ -98,7 +102,9 @@ impl State {
         if self.is_stopped() {
             return Effects::default();
         }
+        let was_loaded = self.replica.is_loaded();
         let effects = self.replica.apply(input, moment);
+        self.note_emptiness(&effects, was_loaded);
         if effects.has_loaded || !effects.changed.is_empty() {
             self.revision += 1;
             if self.kind == Kind::Live {
@@ -150,7 +156,7 @@ impl State {
 
     pub(super) fn snapshot(&self) -> Snapshot {
         let (items, current_at) = (self.replica.items().clone(), self.replica.current_at());
-        Snapshot { items, revision: self.revision, current_at }
+        Snapshot { items, revision: self.revision, current_at, is_emptied: self.is_emptied }
     }
 
     /// Notes the content of which a binding has its value now.
@@ -190,6 +196,18 @@ impl State {
 
     pub(super) fn warn(&mut self, warning: String) {
         self.warnings.push(warning);
+    }
+
+    fn note_emptiness(&mut self, effects: &Effects, was_loaded: bool) {
+        if !self.replica.items().is_empty() {
+            self.is_emptied = false;
+        } else if effects.has_replaced && !effects.changed.is_empty() {
+            self.is_emptied = was_loaded;
+            let prefix = self.replica.prefix();
+            self.warn(format!(
+                "the store has none of the values that the live copy of {prefix:?} had"
+            ));
+        }
     }
 
     fn note_changes(&mut self, changed: &BTreeMap<String, bool>) {
