@@ -36,7 +36,8 @@ impl Verifier {
     ) -> Result<Self, Error> {
         let read = |file: &str| -> Vec<CertificateDer<'static>> {
             let text = secret.get(file).map(|text| text.0.as_slice()).unwrap_or_default();
-            CertificateDer::pem_slice_iter(text).filter_map(Result::ok).collect()
+            let text = kvs_system::text::pem(text);
+            CertificateDer::pem_slice_iter(text.as_bytes()).filter_map(Result::ok).collect()
         };
         let mut chain = read("tls.crt").into_iter();
         let leaf = chain.next().ok_or(Error::NoCertificatesPresented)?;
@@ -95,7 +96,8 @@ mod tests {
         let one = |certificate: &&CertificateDer<'_>| {
             let base64 = json!(ByteString(certificate.to_vec()));
             let base64 = base64.as_str().unwrap();
-            format!("-----BEGIN CERTIFICATE-----\n{base64}\n-----END CERTIFICATE-----\n")
+            // As an editor on Windows saves it.
+            format!("\u{feff}-----BEGIN CERTIFICATE-----\n{base64}\n-----END CERTIFICATE-----\n")
         };
         ByteString(certificates.iter().map(one).collect::<String>().into_bytes())
     }
