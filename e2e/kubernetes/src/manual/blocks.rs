@@ -56,7 +56,7 @@ run_by_scenarios! {
 /// YAML that is a part of a file in `examples/kubernetes`, which a scenario applies. The test compares the two.
 #[cfg(test)]
 pub(super) const EXCERPTS: &[(Block<'static>, &str)] = &[
-    (at("README.md", "Kalzu KVS", 1), "smallest.yaml"),
+    (at("README.md", "Kalzu KVS", 2), "smallest.yaml"),
     (at(OPERATE, "Give applications access", 0), "user.yaml"),
     (at(OPERATE, "Give programs files or variables", 0), "config-map.yaml"),
     (at(RECOVERY, "Restore a backup", 0), "from-backup.yaml"),
