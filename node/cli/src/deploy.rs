@@ -165,7 +165,7 @@ impl Apply {
         let states = review.read_states().await?;
         let plans = &review.plans(&states);
         self.common.print(&client, plans).await?;
-        review.approve(plans, check.as_ref()).await?;
+        review.approve(plans, check.as_ref().zip(Some(self.wait.timeout.into()))).await?;
         if !plans.iter().all(plan::Plan::is_empty) {
             terminal::confirm(self.yes, "Apply?")?;
         } else if check.is_some() && plans.iter().any(|plan| plan.unchecked().is_some()) {

@@ -44,6 +44,29 @@ impl Git {
         }
     }
 
+    /// Why the repository of the files cannot be read, if they seem to have one.
+    pub(super) fn obstacle(&self, path: &Path) -> Option<String> {
+        let folder = folder_of(path);
+        match self {
+            Self::WorkTree { .. } => None,
+            Self::NotInstalled => {
+                let has_repository =
+                    folder.canonicalize().ok()?.ancestors().any(|it| it.join(".git").exists());
+                has_repository.then(|| "the program git is not installed".to_owned())
+            }
+            // Unlike the search for a commit, this succeeds in a new repository.
+            Self::Outside(_) => {
+                let failed =
+                    run(folder, ["rev-parse", "--git-dir"]).filter(|it| !it.status.success())?;
+                let words = String::from_utf8_lossy(&failed.stderr)
+                    .split_whitespace()
+                    .collect::<Vec<_>>()
+                    .join(" ");
+                (!words.contains("not a git repository (or any")).then_some(words)
+            }
+        }
+    }
+
     /// The commit that is checked out, with a mark if the files at `path` differ from it.
     pub(super) fn commit(&self, path: &Path) -> Option<String> {
         let Self::WorkTree { folder, head } = self else { return None };
@@ -144,7 +167,8 @@ pub(super) fn run(
     arguments: impl IntoIterator<Item = impl AsRef<OsStr>>,
 ) -> Option<Output> {
     let mut git = Command::new("git");
-    git.arg("--no-optional-locks")
+    git.env("LC_ALL", "C")
+        .arg("--no-optional-locks")
         .arg("-C")
         .arg(folder)
         .args(arguments)

@@ -82,7 +82,12 @@ impl<'a> Review<'a> {
     }
 
     /// Fails with the reasons of all stages.
-    pub(super) async fn approve(&self, plans: &[Plan<'_>], check: Option<&Check>) -> CommandResult {
+    /// A check comes with the longest wait for a delivery.
+    pub(super) async fn approve(
+        &self,
+        plans: &[Plan<'_>],
+        check: Option<(&Check, Duration)>,
+    ) -> CommandResult {
         let mut reasons = Vec::from_iter(check.and_then(|check| self.of_check(plans, check)));
         let resumes = plans.iter().any(|plan| plan.unchecked().is_some());
         // An earlier run of the same job has changed the other stages itself.
@@ -232,7 +237,7 @@ impl<'a> Review<'a> {
     }
 
     /// A check is worthless if its failure cannot be undone.
-    fn of_check(&self, plans: &[Plan<'_>], check: &Check) -> Option<String> {
+    fn of_check(&self, plans: &[Plan<'_>], (check, wait): (&Check, Duration)) -> Option<String> {
         let creates = |plan: &&Plan<'_>| plan.changes.iter().any(|change| change.before.is_none());
         let mut creating = plans.iter().filter(creates).map(Plan::prefix);
         if let Some(prefix) = creating.find(|prefix| !self.caller.may(Right::Delete, prefix)) {
@@ -243,13 +248,15 @@ impl<'a> Review<'a> {
         let checked = plans.iter().enumerate().filter(|(at, plan)| {
             *at < guarding(plans) || !plan.is_empty() || plan.unchecked().is_some()
         });
-        let needed: Duration = checked.map(|_| check.longest()).sum();
+        // Modes can have a delivery of their own.
+        let waits = |plan: &Plan<'_>| wait * (1 + u32::from(!plan.modes.is_empty()));
+        let needed: Duration = checked.map(|(_, plan)| waits(plan) + check.longest()).sum();
         let left =
             Duration::from_millis(self.caller.expires?.saturating_sub(plans.last()?.state.read_at));
         (left < needed).then(|| {
             format!(
-                "the token expires in {}, and the checks may take {}, so a failure could not be undone; `kvs token \
-                 create --ttl` makes one that lasts longer",
+                "the token expires in {}, and the deliveries and checks may take {}, so a failure could not be undone; \
+                 shorten --timeout, or use `kvs token create --ttl` for a token that lasts longer",
                 format::duration(left.as_secs()),
                 format::duration(needed.as_secs())
             )

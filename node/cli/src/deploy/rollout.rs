@@ -176,7 +176,10 @@ impl<'a> Rollout<'a> {
             Ok(Ok(())) => Ok(()),
             Ok(Err(failure)) if self.undoes(written) => Err(Stop::Leave(failure.map_reason(|reason| {
                 let undo = self.writer.command("undo", prefix);
-                format!("{reason}\nNothing was undone. Run the command again to continue, or: {undo}")
+                format!(
+                    "{reason}\nNothing was undone, and the check has not run. Run the command again to continue, with a \
+                     share such as --wait=90% if some are offline, or: {undo}"
+                )
             }))),
             Ok(Err(failure)) => Err(Stop::Leave(failure)),
             Err(reason) if self.undoes(written) => Err(Stop::Undo(reason)),

@@ -47,6 +47,7 @@ impl SourceOptions {
 
     pub(super) fn read(&self, path: &Path, git: &Git) -> Result<Target, Failure> {
         let manifest = read_manifest(path)?;
+        self.require_repository(path, git)?;
         let entries = self.stages(path, &manifest)?;
         let layers = entries.iter().flat_map(|entry| &entry.from);
         checkout::require_complete(layers.map(|layer| path_of(path, layer)).collect())?;
@@ -58,6 +59,19 @@ impl SourceOptions {
         let commit = self.commit.clone().or_else(|| git.commit(path));
         let subject = commit.as_deref().and_then(|commit| git.subject(commit));
         Ok(Target { commit, subject, retention: manifest.retention, stages })
+    }
+
+    /// An older or incomplete checkout would otherwise pass for a plain folder.
+    fn require_repository(&self, path: &Path, git: &Git) -> Result<(), Failure> {
+        let Some(obstacle) = git.obstacle(path).filter(|_| path.exists()) else { return Ok(()) };
+        let reason = format!("cannot check that this checkout is current and complete: {obstacle}");
+        if self.commit.is_none() {
+            return Err(Failure::new(format!(
+                "{reason}\nCorrect that, or add --commit to go on without these checks."
+            )));
+        }
+        output::notice(reason);
+        Ok(())
     }
 
     fn stages(&self, path: &Path, manifest: &Manifest) -> Result<Vec<StageEntry>, Failure> {

@@ -141,7 +141,7 @@ impl Writer<'_> {
             }
             Err(failure) => failure,
         };
-        output::notice(format_args!("cannot undo {id}: {failure}"));
+        output::notice(format_args!("cannot undo {id}, which may still be in use: {failure}"));
         if !matches!(failure.code(), exit::UNCONFIRMED | exit::UNKNOWN) {
             self.report(prefix, &Event::NotUndone { id });
             self.keep_failed(plan, deployment).await.unwrap_or_else(output::notice);

@@ -27,10 +27,13 @@ pub(crate) async fn status(
         let list = if is_visible { view.deployments(&of_prefix)? } else { Vec::new() };
         let current = list.iter().find(|stored| Some(&stored.entry.id) == current.as_ref());
         let asked = id.map(|id| find(view, &of_prefix, &id)).transpose()?.or(current.cloned());
-        let expected = current.filter(|_| verifies).map(|current| current.entry.content);
-        let differs =
-            |expected| Ok::<_, Error>(view.content(&of_prefix, expected)?.hash != expected);
-        let drifted = expected.map(differs).transpose()?;
+        let differs = |expected: &StoredEntry| {
+            let found = view.content(&of_prefix, expected.entry.content)?;
+            Ok::<_, Error>(
+                found.hash != expected.entry.content || found.last_expiring > Some(expected.at),
+            )
+        };
+        let drifted = current.filter(|_| verifies).map(differs).transpose()?;
         Ok((is_visible, asked, list, drifted))
     })
     .await?;

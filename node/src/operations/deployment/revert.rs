@@ -105,7 +105,9 @@ pub(super) fn differences(
             }
             match (current, found.past.or_else(|_| likely_past(view, &found.record, moment))?) {
                 (None, None) => {}
-                (Some(current), Some(past)) if has_same_value(&current, &past) => {}
+                (Some(current), Some(past))
+                    if has_same_value(&current, &past)
+                        && current.expires_at.is_some() == past.expires_at.is_some() => {}
                 (_, past) => {
                     size.add(past.as_ref())?;
                     wanted.push(return_to(found.record.key, past, Condition::Always));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use kvs_core::{Body, Key, Kind, NodeId, Prefix, Timestamp};
+use kvs_core::{Body, Key, Kind, NodeId, Prefix, Timestamp, UnixMillis};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -75,6 +75,8 @@ pub struct Content {
     pub hash: ContentHash,
     /// The last write of each node among its current versions and tombstones.
     pub last_writes: BTreeMap<NodeId, Timestamp>,
+    /// When the newest value that will expire was written. The hash does not cover lifetimes.
+    pub last_expiring: Option<UnixMillis>,
 }
 
 impl View<'_> {
@@ -82,13 +84,16 @@ impl View<'_> {
     pub fn content(&self, prefix: &Key, like: ContentHash) -> Result<Content, StoreError> {
         let (start, end) = Prefix::Under(prefix.clone()).range_with_own(Kind::Value);
         let mut data = self.read.scan(Column::Data, &start, &end);
-        let mut content = Content { hash: like.emptied(), last_writes: BTreeMap::new() };
+        let mut content =
+            Content { hash: like.emptied(), last_writes: BTreeMap::new(), last_expiring: None };
         while let Some((row_key, value)) = data.next()? {
             let (_, version) = decode(row_key, value.to_vec())?;
             let last = content.last_writes.entry(version.origin.node).or_default();
             *last = version.timestamp.max(*last);
             if version.absence(self.now).is_none() {
                 content.hash.add(&rows::record_of(row_key)?.key, &version.body)?;
+                let expiring = version.expires_at.map(|_| version.timestamp.millis());
+                content.last_expiring = content.last_expiring.max(expiring);
             }
         }
         Ok(content)

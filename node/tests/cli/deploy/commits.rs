@@ -194,3 +194,12 @@ fn an_incomplete_checkout_is_refused() {
     shop.git("-c protocol.file.allow=always clone --recurse-submodules ../config ../whole");
     shop.run("plan whole --under shop --exit-code");
 }
+
+#[test]
+fn a_repository_that_git_cannot_read_is_not_taken_for_a_plain_folder() {
+    let shop = repository();
+    let commit = shop.commit("1");
+    shop.write([(".git/config", "[damaged")]);
+    prints(&shop.apply("").code(1), ["cannot check", "bad config", "--commit"]);
+    prints(&shop.apply(&format!("--commit {commit}")).success(), ["cannot check"]);
+}

@@ -125,3 +125,13 @@ fn two_prefixes_are_compared_by_field_and_two_keys_by_line() {
         [r#""a" -> "b""#],
     );
 }
+
+#[test]
+fn an_added_expiry_is_drift_which_a_rollback_removes() {
+    let shop = Shop::applied();
+    shop.run("put shop/tax 19 --ttl 1h");
+    shop.kvs("deployment status shop").code(1);
+    shop.run(&format!("rollback shop --to {} --yes", shop.current()));
+    shop.run("deployment status shop");
+    shop.plan("--exit-code").success();
+}

@@ -110,6 +110,7 @@ fn a_check_whose_failure_could_not_be_undone_is_refused() {
     prints(&shop.apply(&format!("{keeper} --check true")).code(1), ["delete:shop"]);
     let ci = shop.user("ci", OWN_PREFIX);
     prints(&shop.apply(&format!("{ci} --check true --for 1h")).code(1), ["the token expires in"]);
+    prints(&shop.apply(&format!("{ci} --check true --timeout 1h")).code(1), ["shorten --timeout"]);
     assert_eq!(shop.admin("deployment list --json"), "");
 }
 
