@@ -14,6 +14,8 @@ use kvs_formats::export::{self, Dialect, Writer};
 use kvs_formats::import::on_one_line;
 use kvs_system::config::Environment;
 use kvs_system::text::escaped;
+use kvs_types::VersionId;
+use kvs_types::flags::flags;
 use serde::Serialize;
 use uuid::Uuid;
 
@@ -90,6 +92,13 @@ enum Format {
     Dir,
 }
 
+impl Format {
+    fn keeps_attributes_of(self, item: &TreeItem) -> bool {
+        let keeps_flags = self == Self::Consul || flags(VersionId::new(item.uuid)) == 0;
+        self == Self::Kvs || keeps_flags && item.expires.is_none()
+    }
+}
+
 impl Export {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.fixed_client(environment).await?;
@@ -104,7 +113,7 @@ impl Export {
             Format::Consul | Format::Dir => client.subtree_bytes(&self.prefix, options),
             _ => client.subtree_all(&self.prefix, options),
         };
-        let mut left_out = 0;
+        let (mut left_out, mut reduced) = (0, 0_u64);
         while let Some(item) = items.try_next().await? {
             let item = match self.format {
                 Format::Kvs => TreeItem { value: on_one_line(item.value), ..item },
@@ -118,10 +127,17 @@ impl Export {
                 left_out += 1;
             } else {
                 progress.inc(1);
+                reduced += u64::from(!self.format.keeps_attributes_of(&item));
             }
         }
         progress.finish_and_clear();
         writer.finish()?;
+        if reduced > 0 {
+            let keys = counted(reduced, "key");
+            output::notice(format_args!(
+                "this format omits the expiry or the Consul flags of {keys}; --as kvs keeps both"
+            ));
+        }
         let exported = progress.position();
         output::even_if_closed(match &self.output {
             None => Ok(()),

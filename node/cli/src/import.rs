@@ -2,6 +2,7 @@
 
 mod batches;
 pub(crate) mod boundary;
+mod default_ttl;
 mod files;
 pub mod folder;
 mod journal;
@@ -222,6 +223,7 @@ impl Import {
         if sender.lost_flags > 0 {
             left_out.insert("flag", sender.lost_flags);
         }
+        sender.expiry_warning.iter().for_each(output::notice);
         if sender.is_unchecked {
             output::notice(
                 "permissions and schemas were not checked, which requires a caller that may write, and a node of release 0.3 or later",

@@ -403,3 +403,17 @@ fn a_key_that_is_too_long_for_a_file_does_not_stop_an_export() {
     one_line(&exported, [long.as_str(), "too long"]);
     assert_eq!(std::fs::read_to_string(node.machine.path("out/z")).unwrap(), "1");
 }
+
+#[test]
+fn an_expiry_that_an_import_adds_or_an_export_omits_is_reported() {
+    let node = OneNode::new();
+    node.run(["put", "app/a", "1"]);
+    node.run(["export", "-o", "all.ndjson"]);
+    node.kvs(["export", "--as", "json"]).assert().success().stderr("");
+    let cache =
+        super::growth::start(&node.machine, "cache", "auth_enabled: false\ndefault_ttl: 2h\n");
+    let imported = node.kvs(["import", "all.ndjson", "--server", &cache]).assert().success();
+    assert!(stderr(&imported).contains("app/a was permanent"), "{}", stderr(&imported));
+    let exported = node.kvs(["export", "--as", "json", "--server", &cache]).assert().success();
+    assert!(stderr(&exported).contains("omits the expiry"), "{}", stderr(&exported));
+}

@@ -19,6 +19,7 @@ use uuid::Uuid;
 
 use super::Counts;
 use super::batches::{Batch, Batches, QueuedRecord};
+use super::default_ttl;
 use super::journal::Journal;
 use super::source::Progress;
 use crate::difference::{self, Reveal, is_same};
@@ -38,6 +39,7 @@ pub(super) struct Sender {
     pub(super) lost_flags: u64,
     /// Whether a dry run could not ask the node about its writes.
     pub(super) is_unchecked: bool,
+    pub(super) expiry_warning: Option<String>,
     client: Client,
     /// What would change, until it is printed.
     changes: Vec<String>,
@@ -68,6 +70,7 @@ impl Sender {
             counts,
             lost_flags: 0,
             is_unchecked: false,
+            expiry_warning: None,
             client,
             changes,
             journal,
@@ -176,6 +179,14 @@ impl Sender {
             false => self.write(writes).await?,
         };
         self.counts = counts;
+        if !self.mode.dry_run && self.expiry_warning.is_none() {
+            let stored = written
+                .iter()
+                .zip(&outcomes)
+                .filter(|(_, outcome)| matches!(outcome, BatchOutcome::Written(_)));
+            let records: Vec<_> = stored.map(|((queued, _), _)| &queued.record).collect();
+            self.expiry_warning = default_ttl::warning(&self.client, &records).await;
+        }
         let mut outcomes = outcomes.into_iter();
         for (queued, current) in written {
             match outcomes.next() {
