@@ -35,6 +35,7 @@ use thiserror::Error;
 pub use kvs_core::wire::{Callers, PeerRoute};
 
 pub use self::client::{PeerClient, PeerConnection, PeerStream};
+pub use self::explanation::OTHER_CLUSTER;
 pub use self::metrics::{PeerMetrics, RefusalReason};
 pub use self::server::{PeerServer, PeerServing};
 pub use self::tls::{Credentials, CredentialsError, PeerName, Trust};

@@ -27,7 +27,8 @@ pub enum ClusterError {
     File(#[from] kvs_client::cluster_file::FileError),
     #[error(
         "the data in {data_dir} is of cluster {found}, and the cluster file {path} is of cluster \
-         {wanted}: give this node the file of its cluster, or another data_dir",
+         {wanted}: give this node the file of its cluster, or another data_dir; to move it to that cluster, use \
+         `kvs cluster join`",
         data_dir = .data_dir.display(), path = .path.display()
     )]
     OtherCluster { data_dir: PathBuf, found: Uuid, path: PathBuf, wanted: Uuid },

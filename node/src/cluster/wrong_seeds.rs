@@ -1,10 +1,10 @@
-//! Seeds that lead to another site. `node/core/src/engine/separation.rs` decides which sites are separate.
+//! Seeds that lead to another site or cluster. `node/core/src/engine/separation.rs` decides which sites are separate.
 
 use std::net::SocketAddr;
 
 use kvs_core::failure_detector::{NodeInfo, SeedFailure, SeedState};
 use kvs_network::failure_detector::FailureDetector;
-use kvs_network::peer::ErrorReply;
+use kvs_network::peer::{ErrorReply, OTHER_CLUSTER};
 
 use super::Cluster;
 use super::replication::EngineHandle;
@@ -37,18 +37,26 @@ impl Cluster {
     /// The peer addresses of the seeds that are at other sites.
     pub fn seeds_at_other_sites(&self) -> Vec<SocketAddr> {
         let view = self.failure_detector.view();
+        let met = view.reachable().filter(|node| self.is_at_other_site(&node.info));
+        let met = met.map(|node| node.info.peer).filter(|at| view.seed_addresses.contains(at));
+        self.seeds_with_error(OTHER_SITE).into_iter().chain(met).collect()
+    }
+
+    /// The peer addresses of the seeds that have another cluster file.
+    pub fn seeds_of_other_clusters(&self) -> Vec<SocketAddr> {
+        self.seeds_with_error(OTHER_CLUSTER)
+    }
+
+    fn seeds_with_error(&self, words: &str) -> Vec<SocketAddr> {
+        let view = self.failure_detector.view();
         let failures = view.seeds.iter().flat_map(|seed| match seed {
             SeedState::Fails(failures) => failures.as_slice(),
             _ => &[],
         });
-        let refusing = failures.filter_map(|failure| match failure {
-            SeedFailure::NoAnswer { address, error } if error.contains(OTHER_SITE) => {
-                Some(*address)
-            }
+        let addresses = failures.filter_map(|failure| match failure {
+            SeedFailure::NoAnswer { address, error } if error.contains(words) => Some(*address),
             _ => None,
         });
-        let met = view.reachable().filter(|node| self.is_at_other_site(&node.info));
-        let met = met.map(|node| node.info.peer).filter(|at| view.seed_addresses.contains(at));
-        refusing.chain(met).collect()
+        addresses.collect()
     }
 }

@@ -147,12 +147,13 @@ pub enum Error {
     #[error("this node has not caught up with its cluster yet; use another node")]
     Syncing,
     #[error(
-        "{needed} nodes are to have this write on disk, and {reachable} can be reached; nothing was written"
+        "{needed} nodes are to have this write on disk, and {reachable} can be reached; nothing was written. If \
+         members are gone for good, remove them, or lower `acks` in the request or in the metadata of the prefix"
     )]
     TooFewNodes { needed: usize, reachable: usize },
     #[error(
         "{needed} sites are to have this write on disk, and {reachable} can be reached directly, counting this \
-         one; nothing was written"
+         one; nothing was written. If a site is gone for good, lower `sites` in the request or in the metadata of the prefix"
     )]
     TooFewSites { needed: usize, reachable: usize },
     /// The session has a write from a node whose clock is far ahead.

@@ -138,7 +138,8 @@ fn an_invitation_brings_back_a_node_that_has_left_whether_it_runs_or_not() {
         }
         join(&machine, &invitation, "node2").assert().success();
         if is_stopped {
-            machine.start_configured("node2");
+            let greeting = machine.run(["start", "node2"]);
+            assert!(!greeting.contains("kvs cluster rejoin"), "{greeting}");
         }
         let get = || machine.kvs(["get", "a", "--local", "node2"]).output().unwrap();
         wait::block_until("node2 serves", || get().status.success());

@@ -100,3 +100,15 @@ async fn a_sync_fails_on_a_node_that_has_never_reached_its_cluster() {
     node.kill();
     assert!(error().contains("admin.sock"), "{}", error());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lone_node_reports_a_seed_of_another_cluster() {
+    let site = Site::new();
+    let [first, second] = [1, 2].map(|number| site.home(number, ""));
+    let _first = first.start_ready().await;
+    let node = second.start_ready().await;
+    node.put("a", "1").await;
+    node.stop().await;
+    let node = second.with_settings(&format!("seed_nodes: ['{}']\n", first.address())).start();
+    node.wait_for_problem("seed-of-other-cluster").await;
+}

@@ -55,6 +55,7 @@ codes! {
     CutOff = "cut-off", Critical, Replication;
     FoundedApart = "founded-apart", Critical, Replication;
     PeerRefused = "peer-refused", Critical, Replication;
+    SeedOfOtherCluster = "seed-of-other-cluster", Warning, Nothing;
     PeerDisk = "peer-disk", Warning, Replication;
     PeerUnreachable = "peer-unreachable", Warning, Replication;
     PeerImpaired = "peer-impaired", Warning, Replication;

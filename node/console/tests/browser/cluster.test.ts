@@ -66,7 +66,7 @@ test("every node shows the same members, and a node that is down with what to do
   await third.stop();
   nodes.pop();
   await page.getByRole("heading", { name: "db3 is unreachable." }).waitFor();
-  await page.getByText("reads and writes go on without it.").waitFor();
+  await page.getByText("reads go on, and so do writes").waitFor();
   await page
     .getByRole("figure", { name: "lag" })
     .getByText(/^\d+ s$/)

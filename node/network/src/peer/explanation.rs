@@ -4,6 +4,9 @@ use std::io::ErrorKind;
 
 use super::PeerError;
 
+/// Begins the explanation of [`PeerError::Outsider`].
+pub const OTHER_CLUSTER: &str = "it and this node do not accept each other, so it has another cluster file or is not a peer port";
+
 /// A node that stops causes the same errors, but only for a moment.
 const IF_IT_LASTS: &str =
     "if this lasts while the node runs, check firewalls, proxies and the MTU of tunnels";
@@ -29,10 +32,7 @@ impl PeerError {
             Self::NotExpected { .. } => "another node answers there; if it has replaced this \
                                          member, run `kvs cluster remove`"
                 .to_owned(),
-            Self::Outsider { reason, .. } => format!(
-                "it and this node do not accept each other, so it has another cluster file or is \
-                 not a peer port: {reason}"
-            ),
+            Self::Outsider { reason, .. } => format!("{OTHER_CLUSTER}: {reason}"),
             // The reason of the TLS library would be a "corrupt message".
             Self::NotANode { .. } => {
                 "something other than a peer port answers there, perhaps a client port".to_owned()

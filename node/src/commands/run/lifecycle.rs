@@ -29,6 +29,7 @@ use crate::commands::allocator;
 use crate::http::server::{Server, Tls};
 use crate::node::Node;
 use crate::node::running::Running;
+use crate::storage::local::start_over;
 
 /// After this time, the greeting says what a node waits for.
 const READY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -160,7 +161,12 @@ async fn greet(
             node.database().authenticator().ready().await;
         }
     };
-    let message = if node.database().admin().has_left() {
+    let has_left = node.database().admin().has_left();
+    if has_left && start_over::is_asked_to_rejoin(node.database().store()) {
+        // As soon as it meets a member, it restarts as a new node, which greets instead.
+        tokio::time::sleep(READY_TIMEOUT).await;
+    }
+    let message = if has_left {
         "not ready: this node has left its cluster, and stays out until `kvs cluster rejoin`"
     } else if tokio::time::timeout(READY_TIMEOUT, ready).await.is_ok() {
         "ready"

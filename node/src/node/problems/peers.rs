@@ -1,5 +1,6 @@
 //! Problems between this node and others.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use kvs_client::full::{ClusterStatus, PeerStatus, Phase};
@@ -7,6 +8,7 @@ use kvs_core::NodeId;
 use kvs_core::engine::ROUND_INTERVALS;
 
 use super::{Code, Facts, Problem};
+use crate::cluster::Cluster;
 
 /// How much longer than usual two nodes may be without a sync.
 const MAX_SYNC_DELAY: Duration = Duration::from_mins(5);
@@ -23,7 +25,20 @@ pub(super) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
     });
     let max_age = Duration::from(settings.sync_interval) * ROUND_INTERVALS + MAX_SYNC_DELAY;
     let peers = status.peers.iter().filter_map(|peer| of_peer(status, peer, max_age));
-    cut_off.into_iter().chain(peers).collect()
+    // A node with other members has found its cluster, and an address of a seed may have passed to a stranger since.
+    let alone = facts.node.cluster().filter(|_| status.other_members().next().is_none());
+    let seeds = alone.into_iter().flat_map(Cluster::seeds_of_other_clusters).map(foreign_seed);
+    cut_off.into_iter().chain(peers).chain(seeds).collect()
+}
+
+fn foreign_seed(address: SocketAddr) -> Problem {
+    Problem::new(
+        Code::SeedOfOtherCluster,
+        format!(
+            "this node is a cluster of its own: the seed with peer address {address} has another cluster file"
+        ),
+        "to join that cluster, run `kvs cluster invite` there and `kvs cluster join` here; otherwise correct `seed_nodes`",
+    )
 }
 
 /// Only the worst problem, since the others follow from it.
@@ -60,7 +75,7 @@ fn unreachable(name: &str, peer: &PeerStatus) -> Problem {
     Problem::new(
         Code::PeerUnreachable,
         format!("{name} is unreachable{detail}"),
-        "start it, or check the network, and that both have the current cluster file; reads and writes go on without it. Only if it is lost for good, remove it from the cluster",
+        "start it, or check the network, and that both have the current cluster file; reads go on, and so do writes whose `acks` do not need it. Only if it is lost for good, remove it from the cluster",
     )
 }
 

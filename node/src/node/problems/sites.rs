@@ -72,7 +72,7 @@ fn of_links(links: &[LinkStatus]) -> impl Iterator<Item = Problem> {
         let problem = Problem::new(
             Code::LinkDown,
             format!("the link to {address} is down: {}", link.error.as_ref()?),
-            "unless this error has advice, check that the address leads to the `link_port` of a running site with the same cluster file",
+            "unless this error has advice, check that the address leads to the `link_port` of a running site with the same cluster file; if that site is gone, remove it from `links`",
         );
         Some((address, problem.about_site(link.site.as_ref().unwrap_or(address))))
     });

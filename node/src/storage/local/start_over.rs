@@ -31,6 +31,11 @@ pub fn ask_to_rejoin(store: &dyn Store) -> Result<(), StoreError> {
     store.write(&batch, Flush::Synced)
 }
 
+/// Whether [`ask_to_rejoin`] is still to be carried out.
+pub fn is_asked_to_rejoin(store: &dyn Read) -> bool {
+    matches!(read_json(store, local::REJOINING), Ok(Some(Rejoining { is_asked: true, .. })))
+}
+
 /// Carries out a saved decision, if there is one. Calls `keep` first, unless the store has nothing that could be lost.
 ///
 /// # Errors
