@@ -32,10 +32,12 @@ def test_a_token_file_is_read_again(connect, cluster, proxy, key, tmp_path):
 def test_a_wrong_setting_is_named(connect, proxy, tmp_path):
     (tmp_path / "blank").write_text("\n")
     (tmp_path / "utf16").write_text("token", "utf-16")
+    (tmp_path / "wrapped").write_text("to\nken")
     for variables, message in [
         ({"token_file": tmp_path / "missing"}, "missing"),
         ({"token_file": tmp_path / "blank"}, "blank is empty"),
         ({"token_file": tmp_path / "utf16"}, "utf16 has characters other than visible ASCII"),
+        ({"token_file": tmp_path / "wrapped"}, "wrapped has .* line breaks or spaces"),
         ({"ca": tmp_path / "blank"}, "blank has no certificate"),
         ({"cert": tmp_path / "blank"}, "blank needs a certificate and its key"),
         ({"server": "ftp://ann:hunter2@db"}, "(?s)^(?!.*hunter2).*is not .* address"),

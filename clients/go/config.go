@@ -120,7 +120,7 @@ func parseToken(text string) (string, error) {
 	case text == "":
 		return "", errors.New("is empty")
 	case !isVisibleASCII(text):
-		return "", errors.New("has characters other than visible ASCII")
+		return "", errors.New("has characters other than visible ASCII, such as line breaks or spaces")
 	}
 	return text, nil
 }

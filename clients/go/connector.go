@@ -71,7 +71,7 @@ func (c *connector) openToken(config Config, secret *secret, hasCert bool) error
 	}
 	if text != "" {
 		if c.token.value = strings.TrimSpace(text); !isVisibleASCII(c.token.value) {
-			return errors.New("the token has characters other than visible ASCII")
+			return errors.New("the token has characters other than visible ASCII, such as line breaks or spaces")
 		}
 		return nil
 	}

@@ -43,6 +43,8 @@ type follower struct {
 	contactAt time.Time
 	// The kinds of failures that were logged since the copy was last current.
 	logged map[string]bool
+	// The number of connections that have failed.
+	failures int
 }
 
 func newFollower(r *replica, s *stream) *follower {
@@ -115,9 +117,10 @@ func (f *follower) step(change Change, err error) {
 }
 
 func (f *follower) fail(err error) {
+	f.failures++
 	if remedyFor(err) != giveUp {
 		err = fmt.Errorf("%w: %w", ErrUnavailable, err)
-	} else if !f.status.isLoaded {
+	} else if !f.status.isLoaded && (!isMisrouted(err) || f.failures >= f.stream.transport.nodes.count()) {
 		f.replica.reportStart(err)
 	}
 	f.status.err = err

@@ -97,6 +97,10 @@ func (r *replica) start(ctx, lifetime context.Context, fallback fallback) error 
 	var err error
 	select {
 	case err = <-r.started:
+		if fallback.isAvailable && isMisrouted(err) {
+			r.logFallback(err)
+			err = nil
+		}
 	case <-time.After(patience):
 		err = r.startWithoutNode(fallback, nil)
 	case <-ctx.Done():
@@ -132,8 +136,12 @@ func (r *replica) startWithoutNode(fallback fallback, deadline error) error {
 	if !fallback.isAvailable {
 		return errors.Join(cause, deadline, fallback.obstacle)
 	}
-	r.log.Warn("kvs: starting with the cache file or the defaults", "prefix", r.prefix, "error", cause)
+	r.logFallback(cause)
 	return nil
+}
+
+func (r *replica) logFallback(cause error) {
+	r.log.Warn("kvs: starting with the cache file or the defaults", "prefix", r.prefix, "error", cause)
 }
 
 func (r *replica) reportStart(err error) {

@@ -42,6 +42,14 @@ func isRefusal(err error) bool {
 		errors.Is(err, errCertificateRefused)
 }
 
+// isMisrouted reports whether another server has responded in place of a node, such as an ingress without its route.
+func isMisrouted(err error) bool {
+	problem := problemOf(err)
+	status := problem.Status
+	return problem.Type == "" &&
+		(status == http.StatusOK || status/100 == 3 || status == http.StatusNotFound || status == http.StatusMethodNotAllowed)
+}
+
 // hasReason reports whether a server has said why the request failed.
 func hasReason(err error) bool {
 	return problemOf(err).Status != 0 || errors.Is(err, errCertificateRefused)

@@ -100,8 +100,12 @@ func (t *transport) call(ctx context.Context, r request, result any) error {
 			cause = err
 		}
 		remedy := remedyFor(err)
-		if (remedy == anyNode || remedy == otherNode) && !errors.Is(err, context.Canceled) {
+		if (remedy == anyNode || remedy == otherNode || isMisrouted(err)) && !errors.Is(err, context.Canceled) {
 			t.nodes.move(node, node+1)
+		}
+		// A page or a redirect may have replaced the response to a write that was applied.
+		if isMisrouted(err) && (!isSent || problemOf(err).Status >= http.StatusBadRequest) {
+			remedy = otherNode
 		}
 		if isSent && !isRefusal(err) {
 			mayBeApplied = true
@@ -220,7 +224,8 @@ func (t *transport) exchange(ctx context.Context, node int, r request, session [
 		return nil, err
 	case response.StatusCode == http.StatusAccepted:
 		return nil, fmt.Errorf("%w (nodes that have it: %s)", ErrUnacknowledged, response.Header.Get("Kvs-Acks"))
-	case result != nil && json.Unmarshal(body, result) != nil:
+	case result != nil && json.Unmarshal(body, result) != nil,
+		r.method == http.MethodDelete && len(body) > 0 && !json.Valid(body):
 		return nil, &Problem{Status: response.StatusCode, Detail: fmt.Sprintf("%.200q", body)}
 	}
 	return response, nil

@@ -66,7 +66,7 @@ func (c *Client) Watch(ctx context.Context, prefix, after string) (iter.Seq2[Cha
 	}
 	return func(yield func(Change, error) bool) {
 		for change, err := range stream.follow(ctx) {
-			if err != nil && remedyFor(err) == giveUp {
+			if err != nil && remedyFor(err) == giveUp && !isMisrouted(err) {
 				yield(Change{}, err)
 				return
 			}

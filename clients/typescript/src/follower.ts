@@ -2,7 +2,7 @@ import { Cache, type Snapshot, type Storage } from "./cache.js";
 import { Content, type Publication } from "./content.js";
 import { KvsError, UnavailableError } from "./errors.js";
 import { barePrefix, keyPath } from "./request.js";
-import { remedyFor } from "./retry.js";
+import { isMisrouted, remedyFor } from "./retry.js";
 import { Serial } from "./serial.js";
 import { CUT_OFF, UNDECODABLE, type Update } from "./stream.js";
 import { atMost, link } from "./time.js";
@@ -19,6 +19,8 @@ const MAX_AGE = 3000;
 export interface Origin {
   timeout: number;
   warn(message: string): void;
+  /** The number of addresses. */
+  servers?(): number;
   /** Without this, a cache is ignored. */
   storage?: Storage;
   /** Whether each change arrives at once, so that a copy needs no heartbeats to stay current. */
@@ -59,6 +61,7 @@ export class Follower {
   readonly #logged = new Set<string>();
   #running: Promise<void> | undefined;
   #startedAt = 0;
+  #failures = 0;
   #endStart: (refusal?: KvsError) => void = () => {};
   readonly #started = new Promise<KvsError | undefined>((resolve) => {
     this.#endStart = resolve;
@@ -116,11 +119,14 @@ export class Follower {
     if (!this.content.isLoaded && !this.error) this.#report(new KvsError("no node has responded yet"));
   }
 
-  /** Returns whether the content is loaded within so many milliseconds of the start. Throws if a node refuses it. */
+  /**
+   * Returns whether the content is loaded within so many milliseconds of the start. Throws if a node refuses it. The
+   * response of another server fails only the wait without a limit, after which there is no fallback.
+   */
   async loadsWithin(patience: number): Promise<boolean> {
     const left = this.#startedAt + Math.min(patience, this.origin.timeout) - performance.now();
     const refusal = await atMost(left, this.#started, this.signal);
-    if (refusal) throw refusal;
+    if (refusal && (patience === Infinity || !isMisrouted(refusal))) throw refusal;
     this.signal.throwIfAborted();
     return this.content.isLoaded;
   }
@@ -148,7 +154,7 @@ export class Follower {
     const changed = names.concat(this.#dropExpired(endsLoad));
     if (changed.length || endsLoad) this.view.update({ names: changed, hidden, endsLoad }, wasCurrentAt);
     if (this.content.isLoaded) this.#endStart();
-    else if (this.error && remedyFor(this.error) === "give-up") this.#endStart(this.error);
+    else if (update instanceof KvsError) this.#noteFailedLoad(update);
     if (this.#isCurrent()) void this.cache?.check();
     return hidden;
   }
@@ -158,6 +164,11 @@ export class Follower {
     this.#isClosedOnPurpose ||= !this.signal.aborted;
     this.#ending.abort();
     await this.#running;
+  }
+
+  #noteFailedLoad(error: KvsError): void {
+    const hasTriedAll = ++this.#failures >= (this.origin.servers?.() ?? 1);
+    if (isMisrouted(error) ? hasTriedAll : remedyFor(error) === "give-up") this.#endStart(error);
   }
 
   #isCurrent(): boolean {

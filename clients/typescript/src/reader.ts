@@ -8,6 +8,7 @@ export function originOf(transport: Transport): Origin {
   return {
     timeout,
     warn,
+    servers: () => transport.urls.length,
     storage: platform,
     nextTurn: platform.nextTurn,
     feed: (follower) => read(transport, follower),

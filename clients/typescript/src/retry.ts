@@ -24,6 +24,11 @@ export function isRefusal(error: KvsError): boolean {
   return error.status < 500 || (error.status > 500 && error.code !== "");
 }
 
+/** Whether another server has responded in place of a node, such as an ingress without its route. */
+export function isMisrouted({ code, status }: KvsError): boolean {
+  return !code && ([200, 404, 405].includes(status) || (status >= 300 && status < 400));
+}
+
 export function isTimeout(error: KvsError): boolean {
   return error.status === 504 || /TimeoutError|ETIMEDOUT/.test(reason(error));
 }

@@ -83,5 +83,7 @@ function baseUrl(server: string): string {
 export function checkedToken(text: string, source: string): string {
   const token = text.trim();
   if (/^[!-~]+$/.test(token)) return token;
-  throw new KvsError(token ? `${source} has characters other than visible ASCII` : `${source} is empty`);
+  throw new KvsError(
+    token ? `${source} has characters other than visible ASCII, such as line breaks or spaces` : `${source} is empty`,
+  );
 }

@@ -11,7 +11,16 @@ import {
 } from "./errors.js";
 import { parse } from "./json.js";
 import type { Request } from "./request.js";
-import { backoff, CUT_OFF_TURN, DEFAULT_TIMEOUT, FIRST_PATIENCE, isRefusal, isTimeout, remedyFor } from "./retry.js";
+import {
+  backoff,
+  CUT_OFF_TURN,
+  DEFAULT_TIMEOUT,
+  FIRST_PATIENCE,
+  isMisrouted,
+  isRefusal,
+  isTimeout,
+  remedyFor,
+} from "./retry.js";
 import { baseUrls, checkedToken, type Platform, type Reply, type Settings } from "./settings.js";
 import { sleep, within } from "./time.js";
 import { warnerOf } from "./warnings.js";
@@ -62,7 +71,7 @@ export class Transport {
         return decode(...(await within(limit, signal, (s) => this.#exchange(node, request, session, s))));
       } catch (thrown) {
         const error = this.failureAt(node, thrown);
-        const remedy = remedyFor(error);
+        let remedy = isMisrouted(error) ? "other-node" : remedyFor(error);
         // A caller with a short timeout of its own has to get past a frozen node too.
         if (signal?.aborted ? isTimeout(error) : remedy.endsWith("node")) this.#move(node, this.after(node));
         signal?.throwIfAborted();
@@ -75,6 +84,8 @@ export class Transport {
           // A frozen node executes the write when it resumes, and would undo what followed the repetition.
           if (request.effect === "once" || isTimeout(error)) break;
         }
+        // A page or a redirect may have replaced the response to a write that was applied.
+        if (isSent && isMisrouted(error) && error.status < 400) remedy = "give-up";
         if (isTimeout(error)) patience *= 2;
         if (remedy === "give-up" || (remedy === "other-node" && this.#allRefuse(refusals.add(node), error))) {
           if (mayBeApplied) break;

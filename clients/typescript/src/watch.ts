@@ -1,5 +1,5 @@
 import { KvsError } from "./errors.js";
-import { remedyFor } from "./retry.js";
+import { isMisrouted, remedyFor } from "./retry.js";
 import type { Stream } from "./stream.js";
 import { link } from "./time.js";
 import type { Change } from "./values.js";
@@ -28,7 +28,7 @@ async function* read<T>(
   try {
     for await (const update of stream.follow(link(ending, signal).signal)) {
       if ("cursor" in update) yield update as Change<T>;
-      else if (update instanceof KvsError && remedyFor(update) === "give-up") throw update;
+      else if (update instanceof KvsError && remedyFor(update) === "give-up" && !isMisrouted(update)) throw update;
     }
   } catch (error) {
     if (signal?.aborted || !ending.signal.aborted) throw error;

@@ -430,6 +430,12 @@ fn content_type(response: &Response) -> Option<&str> {
     response.headers().get(CONTENT_TYPE)?.to_str().ok()
 }
 
+/// Whether the response about a key is the web page of another server. A node sends HTML only as a raw value.
+fn is_page(response: &Response) -> bool {
+    content_type(response).is_some_and(|kind| kind.starts_with("text/html"))
+        && !response.url().query_pairs().any(|(name, _)| name == "raw")
+}
+
 /// The value of a header with a number of seconds.
 fn seconds(response: &Response, name: &str) -> Option<Duration> {
     let seconds: u32 = response.headers().get(name)?.to_str().ok()?.parse().ok()?;

@@ -18,7 +18,7 @@ pub enum ClientError {
         reason: String,
     },
     /// The token cannot be sent in a header. Nothing was sent.
-    #[error("the token has characters other than visible ASCII")]
+    #[error("the token has characters other than visible ASCII, such as line breaks")]
     Token,
     /// A content type cannot be sent in a header. Nothing was sent.
     #[error("{value:?} is not valid for the header {name}: use visible ASCII")]

@@ -11,7 +11,7 @@ from ._errors import KvsError, UnavailableError, log
 from ._fork import guard, register
 from ._io import ClosedError, Io
 from ._orders import Orders
-from ._retry import Remedy, remedy_for
+from ._retry import Remedy, is_misrouted, remedy_for
 from ._stream import CUT_OFF, CaughtUp, Repeated, Settled, Stream, Update
 from ._transport import FIRST_PATIENCE, Transport
 from ._values import Change
@@ -75,10 +75,12 @@ class Follower:
         copy.io.spawn(partial(self._read, copy.io, self._stream))
         for seconds in min(FIRST_PATIENCE, self._timeout), self._timeout:
             await copy.io.until(lambda: self._content.is_loaded or self._refusal, began + seconds)
-            if self._refusal:
+            if self._refusal and not is_misrouted(self._refusal):
                 raise self._refusal
             if await copy.begin():
                 break
+            if self._refusal:
+                raise self._refusal
         else:
             cause = copy.outage or KvsError("no response")
             message = "; ".join([f"no node could serve the request: {cause}", *copy.remarks.values()])
@@ -265,5 +267,5 @@ class Follower:
         self._stream.leave(error)
         is_refusal = remedy_for(error) == Remedy.GIVE_UP
         self.copy.report(error, error.code if is_refusal or not error.status else "")
-        if is_refusal and not self._content.is_loaded:
-            self._refusal = error
+        if is_refusal and not self._content.is_loaded and (not is_misrouted(error) or self._stream.has_tried_all()):
+            self._refusal = self._refusal or error

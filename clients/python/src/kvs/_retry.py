@@ -33,6 +33,11 @@ def is_refusal(error: KvsError) -> bool:
     return error.status < 500 or (error.status > 500 and bool(error.code))
 
 
+def is_misrouted(error: KvsError) -> bool:
+    """Whether another server has responded in place of a node, such as an ingress without its route."""
+    return not error.code and (error.status in (200, 404, 405) or 300 <= error.status < 400)
+
+
 def is_timeout(error: KvsError) -> bool:
     return error.status == 504 or (isinstance(error.__cause__, NetworkError) and error.__cause__.is_timeout)
 

@@ -127,7 +127,9 @@ def _parse_servers(text: str, _: File | None) -> list[str]:
 
 def _parse_token(text: str, _: File | None) -> str:
     if not re.fullmatch("[!-~]+", text):
-        raise ValueError("has characters other than visible ASCII" if text else "is empty")
+        raise ValueError(
+            "has characters other than visible ASCII, such as line breaks or spaces" if text else "is empty"
+        )
     return text
 
 

@@ -121,6 +121,9 @@ class Stream:
         servers = len(self._transport.urls)
         self._node, self._retry_at = (self._node + 1) % servers, monotonic() + backoff(self._failures, servers, error)
 
+    def has_tried_all(self) -> bool:
+        return self._failures >= len(self._transport.urls)
+
     def close(self) -> None:
         connection, self._connection = self._connection, None
         if connection:

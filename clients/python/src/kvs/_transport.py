@@ -25,7 +25,7 @@ from ._fork import guard, register
 from ._io import Io
 from ._pool import Pool
 from ._request import Effect, Request, check_names
-from ._retry import Remedy, backoff, is_refusal, is_timeout, remedy_for
+from ._retry import Remedy, backoff, is_misrouted, is_refusal, is_timeout, remedy_for
 from ._settings import Connector, Servers, Settings
 
 # A node that takes more seconds for a read counts as frozen. The time doubles with each such attempt.
@@ -112,8 +112,11 @@ class Transport:
                 return None
             # The reason that one node gives is more useful than the silence of another.
             cause = error if error.status or not cause.status else cause
-            if remedy in (Remedy.ANY_NODE, Remedy.OTHER_NODE):
+            if remedy in (Remedy.ANY_NODE, Remedy.OTHER_NODE) or is_misrouted(error):
                 self._move(node, node + 1)
+            # A page or a redirect may have replaced the response to a write that was applied.
+            if is_misrouted(error) and (not is_sent or error.status >= 400):
+                remedy = Remedy.OTHER_NODE
             if is_sent and not is_refusal(error):
                 may_be_applied = True
                 # A frozen node executes the write when it resumes, and would undo what followed the repetition.

@@ -9,7 +9,7 @@ from typing import Any
 from ._errors import KvsError
 from ._orders import Orders
 from ._request import Request, key_path, prefix_of
-from ._retry import Remedy, remedy_for
+from ._retry import Remedy, is_misrouted, remedy_for
 from ._sse import Event
 from ._stream import CaughtUp, Stream
 from ._transport import Transport
@@ -42,7 +42,7 @@ class Changes:
             except KvsError as error:
                 self._events.clear()
                 self._stream.leave(error)
-                if remedy_for(error) == Remedy.GIVE_UP:
+                if remedy_for(error) == Remedy.GIVE_UP and not is_misrouted(error):
                     raise
 
     def close(self) -> None:

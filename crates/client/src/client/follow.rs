@@ -178,9 +178,7 @@ impl Follow {
         loop {
             match self.next_event().await {
                 FollowEvent::Update(update) => return Ok(update),
-                FollowEvent::Failed(error) if error.class() == ErrorClass::Refused => {
-                    return Err(error);
-                }
+                FollowEvent::Failed(error) if self.is_refused(&error) => return Err(error),
                 _ => {}
             }
         }
@@ -243,6 +241,15 @@ impl Follow {
     /// The number of failures since the last connection that lasted some seconds.
     pub const fn failures(&self) -> usize {
         self.rotation.failures
+    }
+
+    /// Whether the last failure is a reason to give up. The response of another server is one only at the start, once each
+    /// address has been tried.
+    pub(super) fn is_refused(&self, error: &ClientError) -> bool {
+        if retry::is_misrouted(error) {
+            return self.is_starting && self.rotation.failures >= self.rotation.count;
+        }
+        error.class() == ErrorClass::Refused
     }
 
     /// Connects, or waits up to a second for an event.

@@ -121,6 +121,12 @@ pub(super) fn is_refusal(error: &ClientError) -> bool {
     }
 }
 
+/// Whether another server has responded in place of a node, such as an ingress without its route. The class of such an error
+/// is [`ErrorClass::Refused`], since the address may simply be wrong.
+pub(super) const fn is_misrouted(error: &ClientError) -> bool {
+    matches!(error, ClientError::UnexpectedAnswer { status: 300..=399 | 404 | 405, .. })
+}
+
 pub(super) fn is_timeout(error: &ClientError) -> bool {
     error.status() == Some(TIMED_OUT)
         || matches!(error, ClientError::Interrupted { source, .. } if source.is_timeout())

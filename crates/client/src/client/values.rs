@@ -11,7 +11,8 @@ use serde::Serialize;
 use uuid::Uuid;
 
 use super::{
-    Client, add_parameter, content_type, decode, failure, read_body, with_json, with_json_as,
+    Client, add_parameter, content_type, decode, failure, is_page, read_body, with_json,
+    with_json_as,
 };
 use crate::{
     BatchItem, BatchRequest, BatchResponse, BatchResult, ClientError, ErrorCode, FullMetadata,
@@ -213,7 +214,8 @@ impl Client {
     /// As [`Client::delete`], and with status 412 if the condition is not met.
     pub async fn delete_with(&self, key: &str, condition: Condition) -> Result<(), ClientError> {
         let request = self.request(Method::DELETE, self.key_url(key)?);
-        self.send(condition.apply(request)).await.map(drop)
+        let response = self.send(condition.apply(request)).await?;
+        if is_page(&response) { Err(failure(response).await) } else { Ok(()) }
     }
 
     /// Writes an older version of a key again, as a new version.

@@ -11,9 +11,7 @@ use super::{millis, now};
 use crate::client::retry;
 use crate::client::servers::SECOND;
 use crate::client::watch::{Received, copying::Preferences};
-use crate::{
-    ChangeOp, ChangesQuery, Client, ClientError, ErrorClass, Follow, FollowEvent, WatchUpdate,
-};
+use crate::{ChangeOp, ChangesQuery, Client, ClientError, Follow, FollowEvent, WatchUpdate};
 
 /// How long the stream may wait for the read that extends the session.
 const SESSION_PATIENCE: Duration = Duration::from_secs(2);
@@ -143,7 +141,8 @@ impl Follower {
 
     /// A refusal fails the start, unless that has ended without a node.
     fn fail(&mut self, error: ClientError) {
-        let unreported = match self.started.take_if(|_| error.class() == ErrorClass::Refused) {
+        let is_refused = self.stream.is_refused(&error);
+        let unreported = match self.started.take_if(|_| is_refused) {
             Some(started) => started.send(Err(error)).err().and_then(Result::err),
             None => Some(error),
         };

@@ -39,6 +39,8 @@ pub(super) struct Starting {
     pub(super) saved: Option<Snapshot>,
     /// `None` once the content is there.
     load: Option<FirstLoad>,
+    /// The response of another server than a node, which fails a start without a fallback.
+    misrouted: Option<ClientError>,
 }
 
 struct FirstLoad {
@@ -63,7 +65,13 @@ impl Request {
             Origin::Nodes(client) => client,
             Origin::Fake(store) => {
                 store.feed(shared);
-                return Ok(Starting { tasks, cache: None, saved: None, load: None });
+                return Ok(Starting {
+                    tasks,
+                    cache: None,
+                    saved: None,
+                    load: None,
+                    misrouted: None,
+                });
             }
         };
         let cache = self.cache_file.map(|file| Cache::new(file, shared.clone()));
@@ -75,7 +83,7 @@ impl Request {
         tasks.spawn(Follower::new(&client, shared, kind, started).run());
         let load =
             FirstLoad { outcome, began: Instant::now(), timeout: Servers::of(&client).timeout };
-        Ok(Starting { tasks, cache, saved, load: Some(load) })
+        Ok(Starting { tasks, cache, saved, load: Some(load), misrouted: None })
     }
 }
 
@@ -86,11 +94,20 @@ impl Starting {
 
     /// Returns whether the content has arrived within the time that a start with a fallback waits.
     pub(super) async fn wait_briefly(&mut self) -> Result<bool, ClientError> {
-        self.wait(FIRST_PATIENCE).await
+        match self.wait(FIRST_PATIENCE).await {
+            Err(error) if retry::is_misrouted(&error) => {
+                self.misrouted = Some(error);
+                Ok(false)
+            }
+            outcome => outcome,
+        }
     }
 
     /// Waits until the client's timeout. The error also has the `reasons` why there is no fallback.
     pub(super) async fn wait_fully(&mut self, reasons: &[String]) -> Result<(), ClientError> {
+        if let Some(error) = self.misrouted.take() {
+            return Err(error);
+        }
         if self.wait(Duration::MAX).await? {
             return Ok(());
         }

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{FIRST_PATIENCE, SECOND, Servers, redirect};
 use crate::client::retry::{self, Effect, within};
-use crate::client::{Client, failure, read_body, seconds, via, watch::EVENT_STREAM};
+use crate::client::{Client, failure, is_page, read_body, seconds, via, watch::EVENT_STREAM};
 use crate::{ClientError, ErrorClass};
 
 pub(super) struct Call<'a> {
@@ -73,6 +73,9 @@ impl<'a> Call<'a> {
                 Err(error) => Err(error),
             };
             self.pending = None;
+            if result.as_ref().is_ok_and(is_page) && self.leave_other_server(node, false) {
+                continue;
+            }
             let Err(error) = result else { return result };
             if self.may_be_applied
                 && self.request.method() == Method::DELETE
@@ -117,7 +120,18 @@ impl<'a> Call<'a> {
         error
     }
 
+    /// Leaves an address at which no node has responded, and returns whether to try the next one. A page or a redirect may
+    /// have replaced the response to a write that was applied.
+    fn leave_other_server(&mut self, node: usize, has_refused: bool) -> bool {
+        self.servers.change(node, node + 1);
+        self.refusals.insert(node);
+        (has_refused || !self.is_sent) && self.refusals.len() < self.servers.count()
+    }
+
     fn may_repeat(&mut self, node: usize, error: &ClientError) -> bool {
+        if retry::is_misrouted(error) {
+            return self.leave_other_server(node, error.status() >= Some(400));
+        }
         // The response to `HEAD` has no body that could name the problem.
         let is_bare_refusal = self.request.method() == Method::HEAD
             && error.problem().is_none()

@@ -170,7 +170,9 @@ fn parse_token(text: &str) -> Result<String, String> {
     match text {
         "" => Err(EMPTY.to_owned()),
         token if token.bytes().all(|byte| byte.is_ascii_graphic()) => Ok(token.to_owned()),
-        _ => Err("has characters other than visible ASCII".to_owned()),
+        _ => {
+            Err("has characters other than visible ASCII, such as line breaks or spaces".to_owned())
+        }
     }
 }
 
