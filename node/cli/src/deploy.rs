@@ -180,8 +180,10 @@ impl Apply {
             Rollout { writer, plans, message, commit, check, interruption }.run().await
         })
         .await?;
-        if self.yes && review.skips_commits(plans).await? {
-            writer.record_commit(plans, message, commit).await?;
+        if self.yes {
+            for plan in review.stages_to_record(plans).await? {
+                writer.record_commit(plan, message, commit).await?;
+            }
         }
         Ok(())
     }

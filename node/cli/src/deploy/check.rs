@@ -1,13 +1,14 @@
 //! The command of `--check`, which decides whether a stage stays.
 
 use std::collections::BTreeMap;
-use std::io;
-use std::process::Stdio;
+use std::io::{self, Read as _, Write as _};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use clap::Args;
 use kvs_client::Deployment;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::interruption::Interruption;
 use crate::Failure;
@@ -100,9 +101,11 @@ impl Check {
         let variables = [(PREFIX, &deployment.prefix), (DEPLOYMENT, &deployment.id)];
         let variables = BTreeMap::from(variables.map(|(name, value)| (name.to_owned(), value)));
         let mut command = self.script.command(&variables);
-        // Standard output is left to the lines that programs read.
-        command.stdin(Stdio::null()).stdout(io::stderr());
+        command.stdin(Stdio::null());
+        let forwarded = forward_output(&mut command).map_err(|error| self.unstarted(&error))?;
         let mut tree = Tree::spawn(&mut command, false).map_err(|error| self.unstarted(&error))?;
+        // It holds the pipe open.
+        drop(command);
         let ending = async {
             tokio::select! {
                 biased;
@@ -113,10 +116,26 @@ impl Check {
         let failure = interruption.unless(ending).await;
         tree.terminate(KILL_TIMEOUT);
         tree.wait_for_all(children).await;
+        let _stalled = timeout(KILL_TIMEOUT, forwarded).await;
         failure?.map_or(Ok(()), |event| Err(self.script.describe(&event)))
     }
 
     fn unstarted(&self, error: &io::Error) -> String {
         self.script.describe(&format!("cannot be started ({error})"))
     }
+}
+
+/// Passes all output of the command to standard error, since standard output is left to the lines that programs read. If
+/// nobody reads that any more, the output is discarded: SIGPIPE would fail a good check. The receiver reports the end.
+fn forward_output(command: &mut Command) -> io::Result<oneshot::Receiver<()>> {
+    let ((mut reader, writer), (end, ended)) = (io::pipe()?, oneshot::channel());
+    command.stdout(writer.try_clone()?).stderr(writer);
+    std::thread::Builder::new().spawn(move || {
+        let mut bytes = [0; 4096];
+        while let Ok(count @ 1..) = reader.read(&mut bytes) {
+            let _unread = io::stderr().write_all(&bytes[..count]);
+        }
+        end.send(())
+    })?;
+    Ok(ended)
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
 /// The end of the commit of files that differ from it.
-const DIRTY: &str = "-dirty";
+pub(super) const DIRTY: &str = "-dirty";
 /// The digits of a commit that a person needs to tell it from others.
 const SHORT: usize = 7;
 /// So many characters always fit into the message of a deployment.
@@ -151,7 +151,9 @@ fn order_in(folder: &Path, has: &str, old: &str, new: &str) -> Order {
              actions/checkout the input `fetch-depth: 0`"
         )
     } else {
-        format!("{has}, and {ours} does not follow it; fetch and merge that commit, or add {FLAG}")
+        format!(
+            "{has}, and {ours} does not follow it; fetch and merge that commit, or after a force push add {FLAG} once"
+        )
     })
 }
 

@@ -42,20 +42,23 @@ pub(super) const fn is_unchecked(deployment: &Deployment) -> bool {
     matches!(deployment.state, DeploymentState::Checking | DeploymentState::Failed)
 }
 
-/// Follows undos back to the deployment that has written the values of this one, and returns it if it is unchecked. A
-/// rollback ends the search, since a person has chosen its values.
+/// Follows undos and rollbacks back to the deployment that has written the values of this one, and returns it if it is
+/// unchecked.
 pub(super) async fn unchecked_origin(
     client: &Client,
     deployment: Option<&Deployment>,
 ) -> Result<Option<Deployment>, ClientError> {
-    let undoes_previous = |it: &Deployment| it.undoes.is_some() && it.undoes == it.previous;
-    let listed = match deployment.filter(|it| undoes_previous(it)) {
-        Some(undo) => list(client, &undo.prefix, SEARCHED, |it| it.prefix == undo.prefix).await?,
+    let goes_back =
+        |it: &Deployment| it.restores.is_some() || it.undoes.is_some() && it.undoes == it.previous;
+    let listed = match deployment.filter(|it| goes_back(it)) {
+        Some(last) => list(client, &last.prefix, SEARCHED, |it| it.prefix == last.prefix).await?,
         None => Vec::new(),
     };
-    let previous = |of: &Deployment| listed.iter().find(|it| Some(&it.id) == of.previous.as_ref());
-    let chain = std::iter::successors(deployment, |undo| previous(previous(undo)?));
-    Ok(chain.take(SEARCHED).find(|it| !undoes_previous(it)).filter(|it| is_unchecked(it)).cloned())
+    let find = |id: Option<&String>| listed.iter().find(|it| Some(&it.id) == id);
+    let chain = std::iter::successors(deployment, |it| {
+        find(it.restores.as_ref().or_else(|| find(it.undoes.as_ref())?.previous.as_ref()))
+    });
+    Ok(chain.take(SEARCHED).find(|it| !goes_back(it)).filter(|it| is_unchecked(it)).cloned())
 }
 
 impl Writer<'_> {

@@ -1,6 +1,6 @@
 //! `kvs rollback --to DEPLOYMENT` and `kvs deployment undo`. The node computes and writes both, as it does for the console.
 
-use kvs_client::{Deployment, DeploymentRequest, ErrorCode};
+use kvs_client::{Deployment, DeploymentRequest, DeploymentState, ErrorCode};
 use kvs_system::text::escaped;
 
 use super::changes::{KeyChange, Totals};
@@ -8,7 +8,7 @@ use super::delivery::unreachable_sites;
 use super::progress::Event;
 use super::stage::undo_request;
 use super::writer::{Writer, new_id};
-use super::{access, refusals, review};
+use super::{access, lookup, refusals, review};
 use crate::difference::Reveal;
 use crate::{CommandResult, Failure, output, terminal};
 
@@ -23,10 +23,13 @@ pub(crate) struct Revert<'a> {
 
 impl Revert<'_> {
     /// Makes the prefix equal to what it was after the deployment.
-    pub(crate) async fn restore(
-        &self,
-        Deployment { prefix, id, .. }: &Deployment,
-    ) -> CommandResult {
+    pub(crate) async fn restore(&self, target: &Deployment) -> CommandResult {
+        let Deployment { prefix, id, state, .. } = target;
+        if *state == DeploymentState::Undone {
+            output::notice(format_args!("{id} was undone, so its values may be bad"));
+        } else if lookup::unchecked_origin(self.writer.client, Some(target)).await?.is_some() {
+            output::notice(format_args!("the values of {id} have not passed their check"));
+        }
         let message = format!("Roll back to {id}");
         let request = DeploymentRequest {
             id: new_id('d'),

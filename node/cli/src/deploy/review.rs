@@ -136,26 +136,48 @@ impl<'a> Review<'a> {
         }
     }
 
+    /// The stages without changes that have to record the commit all the same.
+    pub(super) async fn stages_to_record<'p>(
+        &self,
+        plans: &'p [Plan<'p>],
+    ) -> Result<Vec<&'p Plan<'p>>, Failure> {
+        let (mut stages, commit) = (Vec::new(), self.target.commit.as_deref());
+        // After a force push, a stage that kept its commit would refuse all later ones.
+        for plan in plans.iter().filter(|_| self.allowed.any_commit && commit.is_some()) {
+            if let (Origin::Files(git), Some(deployed)) =
+                (self.origin, self.commit_at_rest(plan).await?)
+                && let Order::Refused(_) = git.order(plan.prefix(), &deployed, commit)
+            {
+                stages.push(plan);
+            }
+        }
+        // One stage is enough here, since an apply compares its commit with those of all.
+        if stages.is_empty() && self.skips_commits(plans).await? {
+            stages.extend(plans.first());
+        }
+        Ok(stages)
+    }
+
+    /// The commit of a stage without changes, unless a record would overtake a check, a wait for modes, or a deployment at
+    /// another site.
+    async fn commit_at_rest(&self, plan: &Plan<'_>) -> Result<Option<String>, Failure> {
+        let is_at_rest = plan.is_empty()
+            && plan.state.unchecked_origin.is_none()
+            && plan.stopped_at(ANNOUNCEMENT_MESSAGE).or(plan.stopped_at(BARRIER_MESSAGE)).is_none()
+            && (self.allowed.unreachable_sites || unreachable_sites(&plan.state.nodes).is_none());
+        if is_at_rest { self.commit_to_follow(plan).await } else { Ok(None) }
+    }
+
     /// Whether the commit changes nothing, but follows others that have changed the files. It is then usually a revert, and
     /// has to be recorded so that the job of the reverted commit is refused. Commits of other folders need no record.
-    pub(super) async fn skips_commits(&self, plans: &[Plan<'_>]) -> Result<bool, Failure> {
+    async fn skips_commits(&self, plans: &[Plan<'_>]) -> Result<bool, Failure> {
         let (Origin::Files(git @ Git::WorkTree { folder, .. }), Some(commit)) =
             (self.origin, &self.target.commit)
         else {
             return Ok(false);
         };
         for plan in plans {
-            // The record must not overtake a check, a wait for modes, or a deployment at another site.
-            let is_at_rest = plan.is_empty()
-                && plan.unchecked().is_none()
-                && plan
-                    .stopped_at(ANNOUNCEMENT_MESSAGE)
-                    .or(plan.stopped_at(BARRIER_MESSAGE))
-                    .is_none()
-                && (self.allowed.unreachable_sites
-                    || unreachable_sites(&plan.state.nodes).is_none());
-            let deployed = if is_at_rest { self.commit_to_follow(plan).await? } else { None };
-            let Some(deployed) = deployed else { return Ok(false) };
+            let Some(deployed) = self.commit_at_rest(plan).await? else { return Ok(false) };
             if let Order::Refused(reason) = git.order(plan.prefix(), &deployed, Some(commit))
                 && !self.allowed.any_commit
             {

@@ -57,6 +57,11 @@ impl SourceOptions {
         let stages = stages?;
         unmatched::check(&manifest, &stages)?;
         let commit = self.commit.clone().or_else(|| git.commit(path));
+        if commit.as_ref().is_some_and(|commit| commit.ends_with(git::DIRTY)) {
+            output::notice(
+                "these files differ from their commit; `git status --ignored` shows how",
+            );
+        }
         let subject = commit.as_deref().and_then(|commit| git.subject(commit));
         Ok(Target { commit, subject, retention: manifest.retention, stages })
     }

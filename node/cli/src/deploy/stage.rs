@@ -36,14 +36,13 @@ impl Writer<'_> {
         written
     }
 
-    /// Records a commit that changes nothing. One stage is enough, since an apply compares its commit with those of all.
+    /// Records a commit that changes nothing.
     pub(super) async fn record_commit(
         &self,
-        plans: &[Plan<'_>],
+        plan: &Plan<'_>,
         message: &str,
         commit: Option<&str>,
     ) -> CommandResult {
-        let Some(plan) = plans.first() else { return Ok(()) };
         let deployment =
             self.write_empty(plan, plan.state.current.as_ref(), message, commit).await?;
         self.report(plan.prefix(), &Event::written(&deployment));

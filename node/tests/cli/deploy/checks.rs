@@ -248,3 +248,29 @@ fn a_job_that_a_fix_has_overtaken_leaves_the_stages_that_the_fix_has_checked() {
     prints(&shop.check(&script, "").code(7), ["Another job has applied"]);
     assert_eq!(shop.carts(), ["2", "3"]);
 }
+
+#[test]
+fn a_check_that_prints_passes_although_nobody_reads_the_output() {
+    let (shop, (reader, writer)) = (changed(), std::io::pipe().unwrap());
+    drop(reader);
+    let mut apply = shop.process("apply config --yes --check pwd");
+    assert!(apply.stdout(Stdio::null()).stderr(writer).status().unwrap().success());
+    assert_eq!(shop.carts(), ["2", "2"]);
+    shop.write([("base/cart", "3")]);
+    prints(&shop.check("echo $((6 * 7)) errors; false", "").code(6), ["42 errors"]);
+}
+
+#[test]
+fn a_rollback_to_undone_or_unchecked_values_warns() {
+    let shop = Shop::applied();
+    shop.write([("tax", "190")]);
+    shop.check("false", "--under shop").code(6);
+    shop.check(r#""$PROGRAM" put shop/tax 191"#, "--under shop").code(7);
+    let ids = shop.listed("shop", "id");
+    let rollback = |at: usize| shop.kvs(&format!("rollback shop --to {} --yes", ids[at])).success();
+    prints(&rollback(0), ["have not passed their check"]);
+    shop.kvs("deployment status shop").code(5);
+    prints(&rollback(2), ["was undone"]);
+    rollback(1).stderr("");
+    shop.run("deployment status shop");
+}

@@ -112,7 +112,7 @@ fn files_that_differ_from_their_commit_are_marked() {
     shop.write([(".gitignore", "ignored"), (".idea/state", "1")]);
     shop.apply("").success();
     shop.write([("ignored", "1")]);
-    shop.apply("").success();
+    prints(&shop.apply("").success(), ["git status --ignored"]);
     assert_eq!(shop.listed("shop", "commit"), [format!("{commit}-dirty"), commit.clone()]);
     prints(&shop.kvs("deployment list"), [&format!("{}-dirty ", &commit[..7])]);
     shop.commit("2");
@@ -202,4 +202,17 @@ fn a_repository_that_git_cannot_read_is_not_taken_for_a_plain_folder() {
     shop.write([(".git/config", "[damaged")]);
     prints(&shop.apply("").code(1), ["cannot check", "bad config", "--commit"]);
     prints(&shop.apply(&format!("--commit {commit}")).success(), ["cannot check"]);
+}
+
+#[test]
+fn one_override_after_a_force_push_is_enough_for_all_stages() {
+    let shop = repository();
+    shop.write([("kvs-apply.yaml", "stages: [{prefix: a}, {prefix: b}]")]);
+    shop.git("add .");
+    shop.commit("1");
+    shop.run("apply config --yes");
+    shop.git("commit --amend -m Reworded");
+    shop.run("apply config --yes --allow-any-commit");
+    shop.commit("2");
+    shop.run("apply config --yes");
 }
