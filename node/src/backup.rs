@@ -75,7 +75,7 @@ struct State {
 /// Why no backup was started.
 #[derive(Debug, Error)]
 pub enum BeginError {
-    #[error("backup {0} is being made; one at a time is")]
+    #[error("backup {0} is being made, and a node makes only one at a time")]
     Busy(BackupName),
     #[error("this node has not caught up with its cluster yet; another one may make a backup")]
     NotCaughtUp,

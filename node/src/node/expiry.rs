@@ -100,10 +100,10 @@ fn revocation_lists(pem: &[u8]) -> Vec<Expiry> {
             let (start, end) = (millis(list.last_update()), millis(list.next_update()?));
             Some(Expiry { kind, setting, name: list.issuer().to_string(), start, end })
         });
-    all.collect()
+    without_renewed(all.collect())
 }
 
-/// During a rotation, a bundle has both the old and the new certificate of an authority.
+/// During a rotation, a bundle has both the old and the new certificate or list of an authority.
 fn without_renewed(mut all: Vec<Expiry>) -> Vec<Expiry> {
     all.sort_by(|one, other| one.name.cmp(&other.name).then(other.end.cmp(&one.end)));
     all.dedup_by(|older, newer| older.name == newer.name);

@@ -45,7 +45,7 @@ pub(crate) fn refuse_encoded(call: &Call) -> Result<(), Problem> {
     match call.header(CONTENT_ENCODING.as_str())? {
         None | Some("" | "identity") => Ok(()),
         Some(given) => {
-            let given = format!("encoded as {given}");
+            let given = given.to_owned();
             Err(Problem::MediaType { given, allowed: "it without Content-Encoding" })
         }
     }

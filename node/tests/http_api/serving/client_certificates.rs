@@ -64,7 +64,7 @@ impl Authority {
         let list = CertificateRevocationListParams {
             this_update,
             next_update,
-            crl_number: SerialNumber::from(1),
+            crl_number: SerialNumber::from(1 + serials.len() as u64),
             issuing_distribution_point: None,
             revoked_certs: serials.iter().map(revoked).collect(),
             key_identifier_method: KeyIdMethod::Sha256,
@@ -217,7 +217,9 @@ async fn a_reload_refuses_revoked_certificates_also_on_open_connections() {
     for client in [&revoked, &stays] {
         assert_eq!(fixture.caller(client).await, "ann");
     }
-    fs::write(fixture.dir.path().join("crl.pem"), fixture.authority.revoked(&[7])).unwrap();
+    // The newest list counts, wherever it is in the file.
+    let lists = [&[][..], &[7], &[]].map(|serials| fixture.authority.revoked(serials));
+    fs::write(fixture.dir.path().join("crl.pem"), lists.concat()).unwrap();
     fixture.tls.reload();
     // An open connection is closed after its current response.
     let is_refused = async || revoked.get(fixture.url("/livez")).send().await.is_err();
@@ -265,6 +267,9 @@ fn invalid_ca_and_crl_files_are_reported() {
     fs::write(&crl, &authority.certificate).unwrap();
     let error = Tls::load(&files).unwrap_err().to_string();
     assert!(error.contains("crl.pem: there is none in it"), "{error}");
+    fs::write(&crl, pem("X509 CRL", b"unsupported")).unwrap();
+    let error = Tls::load(&files).unwrap_err().to_string();
+    assert!(error.contains("crl.pem") && error.contains("version 2"), "{error}");
     fs::write(&crl, authority.revoked(&[1])).unwrap();
     Tls::load(&files).unwrap().unwrap();
 }

@@ -9,10 +9,12 @@ use kvs_client::transport::{PemError, TlsFault};
 use kvs_system::text;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
-use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
+use rustls::server::{VerifierBuilderError, WebPkiClientVerifier};
 use rustls::{RootCertStore, ServerConfig};
 use thiserror::Error;
+
+const REVOCATIONS: &str = "a list of revoked certificates in PEM";
 
 /// Why certificates and keys cannot be loaded.
 #[derive(Debug, Error)]
@@ -90,7 +92,13 @@ fn verifier(ca: &Path, files: &kvs_config::Tls) -> Result<Arc<dyn ClientCertVeri
         .only_check_end_entity_revocation()
         .allow_unauthenticated()
         .build()
-        .map_err(|error| invalid(&error))
+        .map_err(|error| match (&error, &files.client_crl_file) {
+            (VerifierBuilderError::InvalidCrl(_), Some(path)) => {
+                let advice = "each list needs version 2, for which `openssl ca` needs `crlnumber`";
+                failed(REVOCATIONS, path, &format!("{error}; {advice}"))
+            }
+            _ => invalid(&error),
+        })
 }
 
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
@@ -105,8 +113,15 @@ fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     }
 }
 
+/// The newest come first, since only the first list of an authority is consulted.
 fn revocations(path: &Path) -> Result<Vec<CertificateRevocationListDer<'static>>, TlsError> {
-    all("a list of revoked certificates in PEM", path)
+    let mut lists: Vec<CertificateRevocationListDer<'_>> = all(REVOCATIONS, path)?;
+    lists.sort_by_cached_key(|der| {
+        let (_, list) = x509_parser::parse_x509_crl(der).ok()?;
+        Some((list.last_update().timestamp(), list.crl_number().cloned()))
+    });
+    lists.reverse();
+    Ok(lists)
 }
 
 fn all<T: PemObject>(what: &'static str, path: &Path) -> Result<Vec<T>, TlsError> {
