@@ -34,7 +34,11 @@ pub(super) fn partition(view: &ClusterView<'_>, replicas: u32) -> Option<u32> {
     if !is_rolling(view, set) {
         return Some(replicas);
     }
-    if is_stuck(view, set) || next_disabled(view, set).is_some() || awaits_deleted(view, set) {
+    if is_stuck(view, set)
+        || is_refused(view, set)
+        || next_disabled(view, set).is_some()
+        || awaits_deleted(view, set)
+    {
         return None;
     }
     let raised = now.map(|now| raised_partition(view, set, now));
@@ -66,6 +70,19 @@ fn is_stuck(view: &ClusterView<'_>, set: &ObservedStatefulSet) -> bool {
     });
     let hopeless = |pod: &ObservedPod| dead(pod) && !pod.terminating && pod.revision == set.current;
     served && pods.range(..partition).any(|(_, pod)| hopeless(pod))
+}
+
+/// Whether Kubernetes refuses to create a pod from the old revision, as for a quota. Its controller then creates none of
+/// the pods above either. Canaries go first only while there are pods that they protect.
+fn is_refused(view: &ClusterView<'_>, set: &ObservedStatefulSet) -> bool {
+    let pods = &view.observed.pods;
+    let awaits_canary =
+        view.desired.canary.is_some() && pods.values().any(|pod| is_outdated(set, pod));
+    let mut below = 0..set.partition.unwrap_or(set.replicas).min(set.replicas);
+    view.desired.mode == Mode::Running
+        && !awaits_canary
+        && !new_revision_fails(view, set)
+        && below.any(|at| !pods.contains_key(&at) && view.observed.event_reasons.contains_key(&at))
 }
 
 /// The outdated pod that goes first because of its disk. The previous one has to run again, so that a broken template

@@ -141,3 +141,18 @@ fn hibernation_waits_for_canaries() {
     observed = settled(3);
     assert_eq!(plan(&asleep, &observed).set.unwrap().replicas, 0);
 }
+
+#[test]
+fn refused_pod_gets_the_template_that_may_be_accepted() {
+    let mut observed = rolling(3);
+    observed.set.as_mut().unwrap().partition = Some(2);
+    observed.pods.clear();
+    observed.members.clear();
+    assert_eq!(plan(&desired(3), &observed).set.unwrap().partition, Some(2));
+    observed.event_reasons.insert(0, "failed quota: must specify limits.cpu".into());
+    let mut wanted = desired(3);
+    for canary in [None, Some(1)] {
+        wanted.canary = canary;
+        assert_eq!(plan(&wanted, &observed).set.unwrap().partition, None, "{canary:?}");
+    }
+}
