@@ -167,6 +167,9 @@ soak: ## run simulations, crash tests and fuzzing with new seeds: make soak MINU
 soak-clients: setup ## run the client libraries for 10 minutes while three nodes are killed and frozen in turn
 	@scripts/clients soak 10
 
+year: setup ## run two sites and their edges for more than a year of accelerated time, which takes up to an hour
+	@e2e/interop/year/run
+
 fuzz: setup ## fuzz the codecs and parsers: make fuzz SECONDS=600 (per target)
 	@node/fuzz/run $(SECONDS)
 	@scripts/clients fuzz $(SECONDS)
