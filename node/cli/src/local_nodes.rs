@@ -83,9 +83,6 @@ pub(crate) fn check_socket(path: &Path) -> Result<(), Failure> {
         Err(ErrorKind::NotFound) => {
             Err(Failure::new(format!("there is no {shown}: does the node run?")))
         }
-        Err(ErrorKind::ConnectionRefused) => {
-            Err(Failure::not_running(format!("nothing listens on {shown}: does the node run?")))
-        }
         Err(ErrorKind::PermissionDenied) => Err(Failure::new(format!(
             "cannot open {shown}: permission denied; run this as the user of the node or with \
              sudo, or use --server and a token"

@@ -95,10 +95,8 @@ async fn a_sync_fails_on_a_node_that_has_never_reached_its_cluster() {
     let [home, _] = site.cluster("join_only: true\n");
     let node = home.start();
     node.wait_for_status("anything", |_| true).await;
-    let error = || String::from_utf8(home.attempt(["cluster", "sync"]).stderr).unwrap();
-    assert!(error().contains("has not joined its cluster"), "{}", error());
-    node.kill();
-    assert!(error().contains("admin.sock"), "{}", error());
+    let error = String::from_utf8(home.attempt(["cluster", "sync"]).stderr).unwrap();
+    assert!(error.contains("has not joined its cluster"), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
