@@ -14,6 +14,7 @@ export default defineConfig({
     outDir: "dist",
     // Its output compresses better than that of the default, which keeps the console below 200 kB.
     minify: "terser",
+    terserOptions: { ecma: 2020, compress: { passes: 2 } },
     assetsInlineLimit: 0,
     modulePreload: false,
     cssCodeSplit: false,

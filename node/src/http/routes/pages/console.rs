@@ -44,7 +44,7 @@ static COMPRESSED: LazyLock<io::Result<Vec<(Bytes, HeaderValue)>>> =
     LazyLock::new(|| FILES.iter().map(|(_, _, bytes)| compress(bytes)).collect());
 
 fn compress(bytes: &[u8]) -> io::Result<(Bytes, HeaderValue)> {
-    let mut gzip = GzEncoder::new(Vec::new(), Compression::default());
+    let mut gzip = GzEncoder::new(Vec::new(), Compression::best());
     gzip.write_all(bytes)?;
     let tag = format!("\"{}\"", blake3::hash(bytes).to_hex());
     Ok((gzip.finish()?.into(), HeaderValue::try_from(tag).map_err(io::Error::other)?))
