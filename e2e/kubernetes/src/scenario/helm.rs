@@ -6,6 +6,7 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{Patch, PatchParams, ValidationDirective};
 use serde_json::Value;
+use tokio::time::Instant;
 
 use super::Outcome;
 use crate::failure::{Failure, expect};
@@ -180,9 +181,14 @@ async fn life(testbed: &Testbed, namespace: &str) -> Result<String, Failure> {
     let installed = cluster.wait_until_settled(3, WITHIN).await?;
     agent.load("db", 100, 100).await?;
     let more = format!("{SMALL},config.revisions=5");
-    helm(&["upgrade", "db", "charts/kvs-cluster", "-n", namespace, "--set", &more]).await?;
-    cluster.wait_for_condition("Progressing", "True", "Rollout", WITHIN).await?;
-    let upgraded = cluster.wait_until_settled(3, WITHIN).await?;
+    let (before, began) = (cluster.uids().await?, Instant::now());
+    helm(&["upgrade", "db", "charts/kvs-cluster", "-n", namespace, "--set", &more, "--wait"])
+        .await?;
+    let (after, upgraded) = (cluster.uids().await?, began.elapsed());
+    expect(after.len() == 3 && after.iter().all(|pod| !before.contains(pod)), || {
+        "Helm has not waited for the rollout".to_owned()
+    })?;
+    cluster.wait_until_settled(3, WITHIN).await?;
     let report = agent.stop_without_failures().await?;
     uninstalled(&cluster, "db").await?;
     helm(&install).await?;

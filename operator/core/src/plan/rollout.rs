@@ -78,7 +78,10 @@ fn is_refused(view: &ClusterView<'_>, set: &ObservedStatefulSet) -> bool {
     let pods = &view.observed.pods;
     let awaits_canary =
         view.desired.canary.is_some() && pods.values().any(|pod| is_outdated(set, pod));
-    let mut below = 0..set.partition.unwrap_or(set.replicas).min(set.replicas);
+    let is_done = |at| pods.get(&at).is_some_and(|pod| pod.is_ready() && !is_outdated(set, pod));
+    // Lowering the partition serves the pod whose turn it is, and keeps a template that is refused too from those below.
+    let turn = (0..set.replicas).rfind(|at| !is_done(*at)).unwrap_or(0);
+    let mut below = 0..set.partition.unwrap_or(turn).min(turn);
     view.desired.mode == Mode::Running
         && !awaits_canary
         && !new_revision_fails(view, set)

@@ -156,3 +156,11 @@ fn refused_pod_gets_the_template_that_may_be_accepted() {
         assert_eq!(plan(&wanted, &observed).set.unwrap().partition, None, "{canary:?}");
     }
 }
+
+#[test]
+fn pods_below_a_refused_one_keep_their_revision() {
+    let mut observed = rolling(3);
+    observed.pods.remove(&2);
+    observed.event_reasons.insert(2, "exceeded quota".into());
+    assert_eq!(plan(&desired(3), &observed).set.unwrap().partition, Some(2));
+}
