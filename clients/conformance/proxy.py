@@ -123,7 +123,7 @@ def respond(status, code=None, detail="injected", **headers):
     """With a code, the response is a problem of a node, and otherwise the page of a proxy."""
     problem = {"type": f"urn:kvs:problem:{code}", "title": "Fault", "status": status, "detail": detail}
     body, kind = (json.dumps(problem), "application/problem+json") if code else ("<h1>Sorry</h1>", "text/html")
-    headers |= {"content_type": kind, "content_length": len(body)}
+    headers = {"content_type": kind, "content_length": len(body)} | headers
 
     def fault(exchange):
         exchange.begin(status, [(name.replace("_", "-"), value) for name, value in headers.items()])

@@ -64,6 +64,8 @@ def test_a_watch_goes_on(client: Library, cluster: Cluster, proxy: Proxy, key: s
 def test_a_read_goes_to_the_next_address(connect: Connect, proxies: list[Proxy], key: str, status: int) -> None:
     client = connect(*proxies)
     client.put(key, value=SETTINGS, acks="2")
+    proxies[0].faults = [respond(302, content_type="text/plain")] * 1000
+    connect(*proxies).get(key)
     proxies[0].faults = [respond(status)] * 1000
     for op in ("get", "watch", "live", "bind"):
         connect(*proxies).call(op, key)
@@ -85,6 +87,7 @@ def test_a_write_is_repeated_only_if_it_was_refused(
 
 
 def test_a_delete_fails(client: Library, proxy: Proxy, key: str, status: int) -> None:
-    proxy.faults = [respond(status)]
-    with fails("Other.*unexpected response"):
-        client.delete(key)
+    for kind in ("text/html", "text/plain"):
+        proxy.faults = [respond(status, content_type=kind)]
+        with fails("Other.*unexpected response"):
+            client.delete(key)

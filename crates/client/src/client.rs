@@ -436,6 +436,12 @@ fn is_page(response: &Response) -> bool {
         && !response.url().query_pairs().any(|(name, _)| name == "raw")
 }
 
+/// Whether the response to `HEAD` says that a key has no value. Another server's 404 has a content type of its own.
+fn is_absence(response: &Response) -> bool {
+    response.status() == reqwest::StatusCode::NOT_FOUND
+        && content_type(response).is_none_or(|kind| kind.starts_with(PROBLEM_CONTENT_TYPE))
+}
+
 /// The value of a header with a number of seconds.
 fn seconds(response: &Response, name: &str) -> Option<Duration> {
     let seconds: u32 = response.headers().get(name)?.to_str().ok()?.parse().ok()?;

@@ -658,3 +658,13 @@ async fn a_watch_skips_what_is_older_than_what_it_has_shown() {
     let expected = [("a", "2"), ("b", "1"), ("a", "4"), ("a", "3")];
     assert_eq!(seen, expected.map(|(key, cursor)| (key.to_owned(), cursor.to_owned())));
 }
+
+#[tokio::test]
+async fn the_page_of_another_server_says_nothing_about_a_key() {
+    for status in [200, 404] {
+        let (server, client) = server().await;
+        let page = ResponseTemplate::new(status).set_body_raw("Sorry", "text/html");
+        Mock::given(method("HEAD")).respond_with(page).mount(&server).await;
+        assert_eq!(client.head("a").await.expect_err("no node").status(), Some(status));
+    }
+}

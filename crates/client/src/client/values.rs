@@ -11,8 +11,8 @@ use serde::Serialize;
 use uuid::Uuid;
 
 use super::{
-    Client, add_parameter, content_type, decode, failure, is_page, read_body, with_json,
-    with_json_as,
+    Client, add_parameter, content_type, decode, failure, is_absence, is_page, read_body,
+    with_json, with_json_as,
 };
 use crate::{
     BatchItem, BatchRequest, BatchResponse, BatchResult, ClientError, ErrorCode, FullMetadata,
@@ -138,8 +138,10 @@ impl Client {
     pub async fn head(&self, key: &str) -> Result<Option<Head>, ClientError> {
         let response = self.send_any(self.request(Method::HEAD, self.key_url(key)?)).await?;
         match response.status() {
-            StatusCode::NOT_FOUND => Ok(None),
-            status if status.is_success() => Ok(Some(head(response.headers()))),
+            _ if is_absence(&response) => Ok(None),
+            status if status.is_success() && !is_page(&response) => {
+                Ok(Some(head(response.headers())))
+            }
             _ => Err(failure(response).await),
         }
     }
@@ -215,7 +217,13 @@ impl Client {
     pub async fn delete_with(&self, key: &str, condition: Condition) -> Result<(), ClientError> {
         let request = self.request(Method::DELETE, self.key_url(key)?);
         let response = self.send(condition.apply(request)).await?;
-        if is_page(&response) { Err(failure(response).await) } else { Ok(()) }
+        let is_empty =
+            response.status() == StatusCode::NO_CONTENT || response.content_length() == Some(0);
+        if is_empty && !is_page(&response) {
+            return Ok(());
+        }
+        // Another server may have responded in place of the node.
+        decode::<serde::de::IgnoredAny>(response).await.map(drop)
     }
 
     /// Writes an older version of a key again, as a new version.

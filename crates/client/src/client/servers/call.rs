@@ -11,7 +11,9 @@ use tokio::time::{Instant, sleep};
 
 use super::{FIRST_PATIENCE, SECOND, Servers, redirect};
 use crate::client::retry::{self, Effect, within};
-use crate::client::{Client, failure, is_page, read_body, seconds, via, watch::EVENT_STREAM};
+use crate::client::{
+    Client, failure, is_absence, is_page, read_body, seconds, via, watch::EVENT_STREAM,
+};
 use crate::{ClientError, ErrorClass};
 
 pub(super) struct Call<'a> {
@@ -203,8 +205,8 @@ impl<'a> Call<'a> {
         self.servers.note_response(node, &response);
         self.retry_after = seconds(&response, "retry-after").unwrap_or_default();
         let status = response.status();
-        let is_absent = self.request.method() == Method::HEAD && status == StatusCode::NOT_FOUND;
-        if status >= StatusCode::BAD_REQUEST && !is_absent {
+        let is_absent = self.request.method() == Method::HEAD && is_absence(&response);
+        if !(status.is_success() || status == StatusCode::NOT_MODIFIED || is_absent) {
             return Err(failure(response).await);
         }
         if self.request.headers().get(ACCEPT).is_some_and(|kind| kind == EVENT_STREAM) {
