@@ -13,5 +13,9 @@ fn main() -> ExitCode {
     // The one provider of cryptography, for every library that asks for the process's own. It is
     // there already only if this was done before.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
-    kvs_node::commands::main(env::args_os())
+    let code = kvs_node::commands::main(env::args_os());
+    if let Some(relay) = kvs_system::logging::relay() {
+        relay.finish();
+    }
+    code
 }

@@ -15,24 +15,29 @@ use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
 fn main() -> ExitCode {
     let settings = Settings::parse();
-    log(&settings);
+    let relay = Relay::start(|line| io::stderr().write_all(line)).ok();
+    log(&settings, relay.clone());
     // Fails only if the same provider is installed already.
     let _ = aws_lc_rs::default_provider().install_default();
-    match start(settings) {
+    let code = match start(settings) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             tracing::error!(%error, "the operator does not start");
             ExitCode::FAILURE
         }
+    };
+    if let Some(relay) = relay {
+        relay.finish();
     }
+    code
 }
 
-fn log(settings: &Settings) {
+fn log(settings: &Settings, relay: Option<Relay>) {
     let filter =
         EnvFilter::try_new(&settings.log).unwrap_or_else(|_malformed| EnvFilter::new("info"));
-    let writer = match Relay::start(|line| io::stderr().write_all(line)) {
-        Ok(relay) => BoxMakeWriter::new(move || relay.clone()),
-        Err(_) => BoxMakeWriter::new(io::stderr),
+    let writer = match relay {
+        Some(relay) => BoxMakeWriter::new(move || relay.clone()),
+        None => BoxMakeWriter::new(io::stderr),
     };
     let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(writer);
     let lines = lines.with_ansi(io::stderr().is_terminal());

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 /// Once a line has taken this long, nobody waits until the queue is empty again.
 const PATIENCE: Duration = Duration::from_millis(500);
+const PATIENCE_AT_EXIT: Duration = Duration::from_secs(3);
 const MAX_QUEUED_BYTES: usize = 1 << 20;
 
 /// Each write must have whole lines.
@@ -52,6 +53,14 @@ impl Relay {
     pub fn stall(&self) -> Option<u64> {
         let Backlog { bytes, is_stalled, dropped } = &*self.backlog;
         (is_stalled.load(SeqCst) && bytes.load(SeqCst) > 0).then(|| dropped.load(SeqCst))
+    }
+
+    /// Waits briefly for the queued lines, since the last ones say why the process ends.
+    pub fn finish(&self) {
+        let (reply, written) = mpsc::sync_channel(1);
+        if self.stall().is_some() && self.lines.send((Vec::new(), reply)).is_ok() {
+            let _may_still_be_stalled = written.recv_timeout(PATIENCE_AT_EXIT);
+        }
     }
 }
 
@@ -94,5 +103,19 @@ mod tests {
         assert_eq!(relay.stall(), Some(3));
         drop(relay);
         assert_eq!(reader.iter().collect::<Vec<_>>(), [0, 1, 2, 3]);
+    }
+
+    #[test]
+    fn the_end_waits_for_a_destination_that_recovers() {
+        let (destination, reader) = mpsc::sync_channel(0);
+        let mut relay =
+            Relay::start(move |_| destination.send(()).map_err(io::Error::other)).unwrap();
+        for _ in 0..20 {
+            relay.write_all(b"line").unwrap();
+        }
+        assert_eq!(relay.stall(), Some(0));
+        thread::spawn(move || reader.iter().count());
+        relay.finish();
+        assert_eq!(relay.stall(), None);
     }
 }
