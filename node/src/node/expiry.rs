@@ -1,6 +1,7 @@
 //! Reads when the certificates and tokens of a node expire. What cannot be read is left out: the code that uses it
 //! reports that.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use kvs_config::{PeerTls, Settings, Tls};
@@ -92,18 +93,33 @@ fn certificates(kind: Credential, setting: &'static str, pem: &[u8]) -> Vec<Expi
     if kind == Credential::Authority { without_renewed(all.collect()) } else { all.collect() }
 }
 
-fn revocation_lists(pem: &[u8]) -> Vec<Expiry> {
-    let (kind, setting) = (Credential::RevocationList, "tls.client_crl_file");
-    let all =
-        CertificateRevocationListDer::pem_slice_iter(pem).map_while(Result::ok).filter_map(|der| {
-            let (_, list) = x509_parser::parse_x509_crl(&der).ok()?;
-            let (start, end) = (millis(list.last_update()), millis(list.next_update()?));
-            Some(Expiry { kind, setting, name: list.issuer().to_string(), start, end })
-        });
-    without_renewed(all.collect())
+/// TLS consults only the first list of an authority.
+pub(crate) fn newest_first(
+    mut lists: Vec<CertificateRevocationListDer<'_>>,
+) -> Vec<CertificateRevocationListDer<'_>> {
+    lists.sort_by_cached_key(|der| {
+        let (_, list) = x509_parser::parse_x509_crl(der).ok()?;
+        Some((list.last_update().timestamp(), list.crl_number().cloned()))
+    });
+    lists.reverse();
+    lists
 }
 
-/// During a rotation, a bundle has both the old and the new certificate or list of an authority.
+/// Of the lists of an issuer, the newest is in force, even if an older one lasts longer.
+fn revocation_lists(pem: &[u8]) -> Vec<Expiry> {
+    let (kind, setting) = (Credential::RevocationList, "tls.client_crl_file");
+    let lists = CertificateRevocationListDer::pem_slice_iter(pem).map_while(Result::ok);
+    let mut issuers = BTreeSet::new();
+    let in_force = newest_first(lists.collect()).into_iter().filter_map(|der| {
+        let (_, list) = x509_parser::parse_x509_crl(&der).ok()?;
+        let (start, end) = (millis(list.last_update()), millis(list.next_update()?));
+        let name = list.issuer().to_string();
+        issuers.insert(name.clone()).then_some(Expiry { kind, setting, name, start, end })
+    });
+    in_force.collect()
+}
+
+/// During a rotation, a bundle has both the old and the new certificate of an authority.
 fn without_renewed(mut all: Vec<Expiry>) -> Vec<Expiry> {
     all.sort_by(|one, other| one.name.cmp(&other.name).then(other.end.cmp(&one.end)));
     all.dedup_by(|older, newer| older.name == newer.name);

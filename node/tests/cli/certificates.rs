@@ -127,3 +127,24 @@ fn the_check_fails_for_an_unusable_key_and_names_the_cause() {
         assert_eq!(files.check(0), "load-failed", "the key may be on another machine");
     }
 }
+
+#[test]
+fn an_older_revocation_list_does_not_hide_the_expiry_of_the_one_in_force() {
+    let files =
+        Files::new(&TLS.replace('}', ", client_ca_file: cert.pem, client_crl_file: crl.pem}"));
+    files.write("cert.pem", &[("node", 300)]);
+    let issuer = rcgen::Issuer::new(CertificateParams::default(), &files.key);
+    let lists = [(2020, 4000), (2021, 2022)].map(|(start, end)| {
+        let list = rcgen::CertificateRevocationListParams {
+            this_update: date_time_ymd(start, 1, 1),
+            next_update: date_time_ymd(end, 1, 1),
+            crl_number: 1_u64.into(),
+            issuing_distribution_point: None,
+            revoked_certs: Vec::new(),
+            key_identifier_method: rcgen::KeyIdMethod::Sha256,
+        };
+        pem("X509 CRL", list.signed_by(&issuer).unwrap().der())
+    });
+    files.machine.file("crl.pem", &lists.concat());
+    assert_eq!(files.check(0), "revocation-list-expired");
+}

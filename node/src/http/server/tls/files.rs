@@ -113,15 +113,8 @@ fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     }
 }
 
-/// The newest come first, since only the first list of an authority is consulted.
 fn revocations(path: &Path) -> Result<Vec<CertificateRevocationListDer<'static>>, TlsError> {
-    let mut lists: Vec<CertificateRevocationListDer<'_>> = all(REVOCATIONS, path)?;
-    lists.sort_by_cached_key(|der| {
-        let (_, list) = x509_parser::parse_x509_crl(der).ok()?;
-        Some((list.last_update().timestamp(), list.crl_number().cloned()))
-    });
-    lists.reverse();
-    Ok(lists)
+    all(REVOCATIONS, path).map(crate::node::expiry::newest_first)
 }
 
 fn all<T: PemObject>(what: &'static str, path: &Path) -> Result<Vec<T>, TlsError> {
