@@ -113,8 +113,8 @@ fn a_repeated_invitation_uploads_local_keys_only_by_force() {
     assert_eq!(hub.run(["get", "two/a"]), "1\n");
 }
 
-/// A device that has enrolled as `shop-1` at the first of these hubs. The file of each hub is `NAME.edge`.
-fn enrolled_at(hubs: &[&str]) -> Machine {
+/// The enrolment file of each hub is `NAME.edge`.
+fn with_hubs(hubs: &[&str]) -> Machine {
     let machine = Machine::new();
     for hub in hubs {
         let url = start(&machine, hub, "");
@@ -126,6 +126,12 @@ fn enrolled_at(hubs: &[&str]) -> Machine {
             &stdout(&create.args(options.split(' ')).assert().success()),
         );
     }
+    machine
+}
+
+/// A device that has enrolled as `shop-1` at the first of these hubs.
+fn enrolled_at(hubs: &[&str]) -> Machine {
+    let machine = with_hubs(hubs);
     start(&machine, "shop", "");
     machine.run(["edge", "join", &format!("{}.edge", hubs[0]), "shop", "--name", "shop-1"]);
     machine
@@ -151,4 +157,33 @@ fn a_new_name_strands_no_writes_silently() {
     one_line(&join.assert().code(1), ["lacks 1 write", "--force"]);
     let status = stdout(&join.arg("--force").assert().success());
     assert!(status.contains("unsent writes in shops/shop-1"), "{status}");
+}
+
+fn until_enrolled(machine: &Machine, device: &str) {
+    wait::block_until("the device has enrolled", || {
+        let status = machine.kvs(["edge", "status", "--local", device]).assert();
+        stdout(&status).contains("copied")
+    });
+}
+
+#[test]
+fn a_device_with_a_file_in_its_settings_refuses_that_of_another_hub() {
+    let machine = with_hubs(&["old", "new"]);
+    start(&machine, "shop-1", "edge_file: old.edge\n");
+    until_enrolled(&machine, "shop-1");
+    one_line(
+        &machine.kvs(["edge", "join", "new.edge", "shop-1"]).assert().code(1),
+        ["another hub"],
+    );
+}
+
+#[test]
+fn a_device_from_an_image_can_leave_and_return() {
+    let (machine, join) = (with_hubs(&["hub"]), ["edge", "join", "hub.edge", "shop-1"]);
+    machine.config_with_seeds("shop-1", &[]);
+    machine.run(join);
+    machine.start_configured("shop-1");
+    until_enrolled(&machine, "shop-1");
+    machine.run(["edge", "leave", "--local", "shop-1", "--yes"]);
+    machine.run(join);
 }

@@ -2,12 +2,15 @@
 
 use kvs_cli::format::counted;
 use kvs_cli::{CommandResult, Failure, output};
+use kvs_config::Settings;
 use kvs_edge::invitation::Invitation;
 use kvs_edge::is_within;
 use kvs_edge::status::{Direction, EdgeStatus};
 
+use crate::node::edge::device_name;
+
 pub(super) struct Change<'a> {
-    /// The file of the last join, which stays when the edge leaves.
+    /// The file in use, or else that of the last join, which stays when the edge leaves.
     pub(super) old: Option<Invitation>,
     pub(super) new: &'a Invitation,
     /// `None` unless the node runs, and has reached a hub.
@@ -16,9 +19,11 @@ pub(super) struct Change<'a> {
 
 impl Change<'_> {
     /// Whether the hub may have given the name to this store before.
-    pub(super) fn keeps_name(&self) -> bool {
-        let had_name =
-            |old: &Invitation| old.name == self.new.name && old.salt() == self.new.salt();
+    pub(super) fn keeps_name(&self, settings: &Settings) -> bool {
+        let had_name = |old: &Invitation| {
+            let name = if old.is_unnamed() { device_name(settings) } else { Ok(old.name.clone()) };
+            name.is_ok_and(|name| name == self.new.name) && old.salt() == self.new.salt()
+        };
         self.old.as_ref().is_some_and(had_name)
             || self.status.as_ref().is_some_and(|status| status.name == self.new.name)
     }

@@ -79,13 +79,14 @@ impl Join {
         let node = OwnNode::find_or_create(self.config.as_deref(), environment, Vec::new())?;
         let client = node.client()?;
         let invitation = self.named(invitation, &node, client.as_ref()).await?;
-        let old = load_invitation(&node.settings.data_dir.join(FILE)).ok();
+        let saved = node.settings.data_dir.join(FILE);
+        let old = load_invitation(node.settings.edge_file.as_ref().unwrap_or(&saved)).ok();
         let status = OptionFuture::from(client.as_ref().map(status::after_contact)).await.flatten();
         let change = Change { old, new: &invitation, status };
         change.check(self.force)?;
         // A stopped node may be prepared far from its hub.
         if let Some(client) = &client {
-            check_stores(&invitation, client, change.keeps_name())
+            check_stores(&invitation, client, change.keeps_name(&node.settings))
                 .await
                 .map_err(|reason| Failure::new(format!("{reason}; nothing was changed")))?;
         }
