@@ -307,3 +307,12 @@ fn one_command_removes_a_working_node_and_a_lost_one() {
     let peers = machine.cluster_status(&first)["peers"].to_string();
     assert!(!peers.contains(r#""standing":"joined""#), "{peers}");
 }
+
+#[test]
+fn a_sync_of_a_lone_node_needs_only_its_own_scope() {
+    let machine = Machine::new();
+    let url = start(&machine, "one", "");
+    machine.run(["user", "create", "job", "--scope", "admin:cluster:update"]);
+    let token = machine.run(["token", "create", "--user", "job"]);
+    machine.run(["cluster", "sync", "--server", &url, "--token", token.trim()]);
+}

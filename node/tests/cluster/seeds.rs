@@ -95,7 +95,9 @@ async fn a_sync_fails_on_a_node_that_has_never_reached_its_cluster() {
     let [home, _] = site.cluster("join_only: true\n");
     let node = home.start();
     node.wait_for_status("anything", |_| true).await;
-    let error = String::from_utf8(home.attempt(["cluster", "sync"]).stderr).unwrap();
+    let output = home.attempt(["cluster", "sync"]);
+    assert_eq!(output.status.code(), Some(1));
+    let error = String::from_utf8(output.stderr).unwrap();
     assert!(error.contains("has not joined its cluster"), "{error}");
 }
 

@@ -62,8 +62,7 @@ struct Comparison {
 impl Sync {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.node_client(environment)?;
-        self.expect_members(&client).await?;
-        let first = client.full().sync().await?;
+        let first = self.begin(&client).await?;
         let mut pending: BTreeSet<Uuid> = first.other_members().map(|peer| peer.id).collect();
         if pending.is_empty() {
             output::notice("there is no other member to compare with");
@@ -101,16 +100,16 @@ impl Sync {
         )))
     }
 
-    /// A node without the data of its cluster does not know the members either.
-    async fn expect_members(&self, client: &Client) -> CommandResult {
+    /// Requests the first comparisons. A node without the data of its cluster does not know the members yet.
+    async fn begin(&self, client: &Client) -> Result<ClusterStatus, Failure> {
         loop {
-            let status = client.full().cluster().await?;
+            let status = client.full().sync().await?;
             let is_empty = matches!(
                 Phase::from_name(&status.life),
                 Phase::Uninitialized | Phase::Bootstrapping
             );
             if !is_empty || status.other_members().next().is_some() {
-                return Ok(());
+                return Ok(status);
             }
             if !self.wait || status.has_left() {
                 return Err(Failure::new(
