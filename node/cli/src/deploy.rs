@@ -41,7 +41,7 @@ use clap::Args;
 use kvs_client::Client;
 use kvs_system::config::Environment;
 
-pub(crate) use self::access::by_mode;
+pub(crate) use self::access::{CONCURRENCY, by_mode};
 pub(crate) use self::changes::{KeyChange, RevealOptions};
 use self::check::CheckOptions;
 pub(crate) use self::delivery::WaitOptions;

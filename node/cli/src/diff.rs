@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
+use futures_util::{StreamExt as _, stream};
 use kvs_client::{Client, Stored, Value};
 use kvs_system::config::Environment;
 use kvs_system::text::escaped_lines;
@@ -131,18 +132,22 @@ impl Diff {
         let names = sides.iter().flat_map(|(prefix, values)| {
             values.keys().filter_map(|key| deploy::name_below(prefix, key))
         });
-        for name in names.collect::<BTreeSet<_>>() {
-            let values = sides.each_ref().map(|(prefix, values)| {
-                values.get(&deploy::below(prefix, name)).map(|item| &item.value)
-            });
-            if !matches!(values, [Some(one), Some(other)] if is_same(one, other)) {
-                let mut reveal = self.reveal.reveal().within(first);
-                for prefix in [first, second] {
-                    reveal = deploy::by_mode(client, &deploy::below(prefix, name), reveal).await;
-                }
-                KeyChange::new(second, &deploy::below(second, name), values, reveal)
-                    .print(self.remote.json)?;
+        let differing = names.collect::<BTreeSet<_>>().into_iter().filter_map(|name| {
+            let keys = [first, second].map(|prefix| deploy::below(prefix, name));
+            let values = [0, 1].map(|at| sides[at].1.get(&keys[at]).map(|item| &item.value));
+            let is_equal = matches!(values, [Some(one), Some(other)] if is_same(one, other));
+            (!is_equal).then_some((keys, values))
+        });
+        let masking = stream::iter(differing).map(|(keys, values)| async move {
+            let mut reveal = self.reveal.reveal().within(first);
+            for key in &keys {
+                reveal = deploy::by_mode(client, key, reveal).await;
             }
+            (keys, values, reveal)
+        });
+        let mut masked = masking.buffered(deploy::CONCURRENCY);
+        while let Some(([_, key], values, reveal)) = masked.next().await {
+            KeyChange::new(second, &key, values, reveal).print(self.remote.json)?;
         }
         for prefix in [first, second] {
             if client.has_hidden(prefix).await? == Some(true) {

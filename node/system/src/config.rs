@@ -42,6 +42,8 @@ pub struct Environment {
     pub ca: Option<PathBuf>,
     /// `KVS_CERT`, a file with a client certificate and its key.
     pub cert: Option<PathBuf>,
+    /// `KVS_DEPLOYMENT`, the deployment whose check has started this process.
+    pub checked_deployment: Option<String>,
     /// `VISUAL`, else `EDITOR`.
     pub editor: Option<String>,
     /// `STATE_DIRECTORY`, which systemd sets for services.
@@ -80,6 +82,7 @@ impl Environment {
             token_file: file("KVS_TOKEN_FILE"),
             ca: file("KVS_CA"),
             cert: file("KVS_CERT"),
+            checked_deployment: named("KVS_DEPLOYMENT"),
             home,
             // It may have several folders, separated by colons.
             state: named("STATE_DIRECTORY")

@@ -18,7 +18,7 @@ use crate::format::shell_word;
 use crate::output;
 
 /// The requests for metadata that are under way at a time.
-const CONCURRENCY: usize = 8;
+pub(crate) const CONCURRENCY: usize = 8;
 
 /// A reason for each key whose own mode grants more than the mode of the manifest above it, which then has no effect there.
 /// `options` are those of a suggested command.

@@ -47,13 +47,10 @@ impl Git {
     /// Why the repository of the files cannot be read, if they seem to have one.
     pub(super) fn obstacle(&self, path: &Path) -> Option<String> {
         let folder = folder_of(path);
+        folder.canonicalize().ok()?.ancestors().find(|it| it.join(".git").exists())?;
         match self {
             Self::WorkTree { .. } => None,
-            Self::NotInstalled => {
-                let has_repository =
-                    folder.canonicalize().ok()?.ancestors().any(|it| it.join(".git").exists());
-                has_repository.then(|| "the program git is not installed".to_owned())
-            }
+            Self::NotInstalled => Some("the program git is not installed".to_owned()),
             // Unlike the search for a commit, this succeeds in a new repository.
             Self::Outside(_) => {
                 let failed =

@@ -134,7 +134,10 @@ impl Deployments {
             Action::List(list) => list.run(environment).await,
             Action::Release(release) => release.run(environment).await,
             Action::Status { wait, selection } => {
-                selection.with(environment, wait, status::run).await
+                let reporting = async |writer: Writer<'_>, found: &Deployment| {
+                    status::run(writer, found, environment).await
+                };
+                selection.with(environment, wait, reporting).await
             }
             Action::Show { reveal, selection } => {
                 let showing = async |writer: Writer<'_>, found: &Deployment| {

@@ -247,14 +247,18 @@ impl<'a> Rollout<'a> {
     }
 
     async fn undo(&self, written: &Written<'_>, reason: &str) -> Failure {
-        let mut kept = Vec::new();
-        for (plan, deployment) in written.iter().rev() {
+        let (mut kept, mut stages) = (Vec::new(), written.iter().rev());
+        while let Some((plan, deployment)) = stages.next() {
             let (prefix, list) = (plan.prefix(), self.writer.command("list", plan.prefix()));
             if !self.writer.undo_stage(plan, deployment).await {
                 kept.push(format!("The undo has failed for {prefix}; see: {list}"));
                 if let Some(later) = self.later_apply(deployment).await {
-                    kept.push(format!("Another job has applied {later} there, and relies on the stages before it, so they stay."));
-                    break;
+                    kept.push(format!("Another job has applied {later} there."));
+                    // A job records nothing in a stage that it has checked without changing it.
+                    kept.extend(stages.by_ref().map(|(_, Deployment { prefix, id, .. })| {
+                        let undo = self.writer.command("undo", prefix);
+                        format!("{prefix} was not undone, since that job may rely on it. If it does not, run: {undo} {id}")
+                    }));
                 }
             } else if let Some(earlier) =
                 plan.state.unchecked_origin.as_ref().filter(|it| it.id != deployment.id)

@@ -1,6 +1,7 @@
 //! `kvs deployment status`.
 
 use kvs_client::{Delivery, Deployment, DeploymentState};
+use kvs_system::config::Environment;
 use kvs_system::text::escaped;
 
 use super::delivery::{self, Count, Share};
@@ -9,7 +10,11 @@ use super::{exit, lookup, records};
 use crate::output::{self, Table};
 use crate::{CommandResult, Failure};
 
-pub(super) async fn run(writer: Writer<'_>, deployment: &Deployment) -> CommandResult {
+pub(super) async fn run(
+    writer: Writer<'_>,
+    deployment: &Deployment,
+    environment: &Environment,
+) -> CommandResult {
     let (Deployment { prefix, id, .. }, Writer { client, options, .. }) = (deployment, writer);
     if let Some(share) = options.wait {
         delivery::wait(client, (prefix, id), options.timeout, |found| share.is_reached(found))
@@ -31,18 +36,19 @@ pub(super) async fn run(writer: Writer<'_>, deployment: &Deployment) -> CommandR
              were merged. `kvs plan` shows the differences, and `kvs apply` removes them"
         )));
     }
+    // The check itself may ask, and cannot have passed yet.
+    let is_in_check = environment.checked_deployment.as_ref() == Some(id);
     match deployment.state {
-        DeploymentState::Failed => {
+        DeploymentState::Failed if !is_in_check => {
             Err(Failure::new(format!("the check of {id} has failed, and it was not undone")))
         }
         DeploymentState::Undone => Err(Failure::new(format!("{id} was undone"))),
-        _ if options.wait.unwrap_or(Share::ALL).is_reached(&found) => {
-            expect_checked(writer, deployment).await
-        }
-        _ => Err(Failure::with_code(
+        _ if !options.wait.unwrap_or(Share::ALL).is_reached(&found) => Err(Failure::with_code(
             format!("not all nodes and edges have confirmed {id}"),
             exit::UNCONFIRMED,
         )),
+        _ if is_in_check => Ok(()),
+        _ => expect_checked(writer, deployment).await,
     }
 }
 

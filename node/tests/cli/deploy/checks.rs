@@ -245,8 +245,17 @@ fn a_job_that_a_fix_has_overtaken_leaves_the_stages_that_the_fix_has_checked() {
     let shop = changed();
     let fix = r#"echo 2 > config/canary/cart; echo 3 > config/base/cart; "$PROGRAM" apply config --yes --check true"#;
     let script = format!(r#"test "$KVS_PREFIX" = shop/canary || {{ {fix}; false; }}"#);
-    prints(&shop.check(&script, "").code(7), ["Another job has applied"]);
+    let advice = crate::support::stderr(&shop.check(&script, "").code(7));
+    assert!(advice.contains("Another job has applied"), "{advice}");
     assert_eq!(shop.carts(), ["2", "3"]);
+    let (_, undo) = advice.split_once("If it does not, run: kvs ").expect(&advice);
+    shop.run(&format!("{undo} --yes"));
+    assert_eq!(shop.carts(), ["1", "3"]);
+}
+
+#[test]
+fn a_check_can_ask_for_the_status_of_its_deployment() {
+    changed().check(r#""$PROGRAM" deployment status "$KVS_PREFIX""#, "").success();
 }
 
 #[test]

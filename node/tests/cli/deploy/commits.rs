@@ -216,3 +216,10 @@ fn one_override_after_a_force_push_is_enough_for_all_stages() {
     shop.commit("2");
     shop.run("apply config --yes");
 }
+
+#[test]
+fn a_plain_folder_needs_no_working_git() {
+    let shop = Shop::applied();
+    std::os::unix::fs::symlink("/bin/false", shop.machine.path("git")).unwrap();
+    shop.command("plan config --under shop").env("PATH", shop.machine.path("")).assert().success();
+}
