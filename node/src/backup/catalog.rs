@@ -74,12 +74,20 @@ pub(super) fn view(manifest: &Manifest) -> Backup {
 
 /// Lists the backups, newest first. Checks the size of their data, but does not read it.
 pub fn find(storage: &dyn BackupStorage) -> Result<Vec<Found>, BackupStorageError> {
+    Ok(find_among(storage, storage.list()?))
+}
+
+pub(super) fn find_among(storage: &dyn BackupStorage, listed: Vec<storage::Stored>) -> Vec<Found> {
     let files: BTreeMap<String, u64> =
-        storage.list()?.into_iter().map(|stored| (stored.file, stored.size)).collect();
+        listed.into_iter().map(|stored| (stored.file, stored.size)).collect();
     let mut found = Vec::new();
     for name in files.keys().filter_map(|file| BackupName::of_manifest(file)) {
         let size = files.get(&name.archive()).copied();
-        let manifest = read_manifest(storage, &name).map_err(|error| error.to_string());
+        let manifest = match read_manifest(storage, &name) {
+            // It was deleted after the listing.
+            Err(CatalogError::BackupStorage(BackupStorageError::Absent { .. })) => continue,
+            manifest => manifest.map_err(|error| error.to_string()),
+        };
         let manifest = manifest.and_then(|manifest| match size {
             Some(size) if size == manifest.archive.size => Ok(manifest),
             Some(size) => Err(format!("its data has {size} bytes of {}", manifest.archive.size)),
@@ -90,7 +98,7 @@ pub fn find(storage: &dyn BackupStorage) -> Result<Vec<Found>, BackupStorageErro
     // The time is the last part of a name.
     let time = |found: &Found| Reverse(found.name.as_str().rsplit('-').next().map(str::to_owned));
     found.sort_by_cached_key(time);
-    Ok(found)
+    found
 }
 
 pub(super) fn read_manifest(

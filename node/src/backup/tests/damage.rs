@@ -280,3 +280,13 @@ async fn a_restore_without_its_last_step_counts_as_finished() {
     let settings = copied.home.settings("half");
     Running::start(settings, copied.home.clock.clone()).unwrap().stop().await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_that_is_deleted_during_a_listing_is_not_called_damaged() {
+    let Copied { home, name } = Copied::new().await;
+    let folder = home.storage();
+    let listed = storage::BackupStorage::list(&folder).unwrap();
+    assert_eq!(catalog::find_among(&folder, listed.clone()).len(), 1);
+    catalog::delete(&folder, &name).unwrap();
+    assert!(catalog::find_among(&folder, listed).is_empty());
+}
