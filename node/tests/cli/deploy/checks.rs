@@ -243,7 +243,7 @@ fn an_undo_that_returns_to_unchecked_values_says_so_and_they_are_checked_again()
 #[test]
 fn a_job_that_a_fix_has_overtaken_leaves_the_stages_that_the_fix_has_checked() {
     let shop = changed();
-    let fix = r#"echo 2 > config/canary/cart; echo 3 > config/base/cart; "$PROGRAM" apply config --yes --check true"#;
+    let fix = r#"printf 2 > config/canary/cart; echo 3 > config/base/cart; "$PROGRAM" apply config --yes --check true"#;
     let script = format!(r#"test "$KVS_PREFIX" = shop/canary || {{ {fix}; false; }}"#);
     let advice = crate::support::stderr(&shop.check(&script, "").code(7));
     assert!(advice.contains("Another job has applied"), "{advice}");
