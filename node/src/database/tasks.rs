@@ -21,6 +21,8 @@ const RECLAIM_EVERY: Duration = Duration::from_secs(5);
 const PURGE_EVERY: Duration = Duration::from_secs(10);
 /// The pause after a pass over all retained versions is this many times as long as the pass.
 const PRUNE_PAUSE_FACTOR: u32 = 100;
+/// A pass can also be long because the process was frozen or its disk hung.
+const MAX_PRUNE_PAUSE: Duration = Duration::from_hours(6);
 
 /// Keeps compactions within the free space, and frees the space of deleted data if that is much or the disk is full. Removes
 /// erased values from the files while there is room for that.
@@ -113,7 +115,7 @@ pub(crate) async fn prune(database: Arc<Database>) {
                 tracing::warn!(%error, withheld, "cannot delete versions whose retention has ended");
             }
         }
-        next_pass = began + began.elapsed() * PRUNE_PAUSE_FACTOR;
+        next_pass = monotonic() + (began.elapsed() * PRUNE_PAUSE_FACTOR).min(MAX_PRUNE_PAUSE);
     }
 }
 

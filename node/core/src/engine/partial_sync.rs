@@ -12,8 +12,10 @@ use crate::id::NodeId;
 use crate::key::RecordId;
 use crate::version::{Body, Version};
 
-/// Each such sync finds the same differences, so the pause after it is at least this many times as long as it took.
+/// Each such sync finds the same differences, so the pause after it is this many times as long as it took.
 const PAUSE_FACTOR: u32 = 20;
+/// A sync can also be long because this node was frozen, and revocations wait for the next one.
+const MAX_PAUSE: Duration = Duration::from_hours(1);
 
 /// Which node lacks versions that a sync has left out. The worst for this node is last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,6 +47,7 @@ impl Engine {
         }
         // The peer needs its turn as well.
         let least = self.config.sync_interval.max(3 * self.config.catchup_interval);
-        peer.next_sync_at = now.uptime + least.max(now.uptime.saturating_sub(began) * PAUSE_FACTOR);
+        let pause = (now.uptime.saturating_sub(began) * PAUSE_FACTOR).min(MAX_PAUSE);
+        peer.next_sync_at = now.uptime + least.max(pause);
     }
 }
