@@ -102,6 +102,22 @@ async fn a_sync_fails_on_a_node_that_has_never_reached_its_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_sync_that_waits_for_a_join_does_not_fill_the_audit_log() {
+    let site = Site::new();
+    let [home, _] = site.cluster("join_only: true\n");
+    let node = home.start();
+    node.wait_for_status("anything", |_| true).await;
+    let requests = || home.run(["audit", "list"]).matches("admin:cluster:update").count();
+    let same_home = home.clone();
+    let sync = std::thread::spawn(move || same_home.run(["cluster", "sync", "--wait"]));
+    wait::until("the command has begun", async || requests() > 0).await;
+    let _founder = site.home(2, "cluster_file: ../cluster.kvs\n").start();
+    wait::until("the command has ended", async || sync.is_finished()).await;
+    assert!(sync.join().unwrap().contains("node2: "));
+    assert!(requests() <= 3, "{} entries", requests());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_lone_node_reports_a_seed_of_another_cluster() {
     let site = Site::new();
     let [first, second] = [1, 2].map(|number| site.home(number, ""));

@@ -100,24 +100,23 @@ impl Sync {
         )))
     }
 
-    /// Requests the first comparisons. A node without the data of its cluster does not know the members yet.
+    /// Requests the first comparisons, once the node knows the members.
     async fn begin(&self, client: &Client) -> Result<ClusterStatus, Failure> {
-        loop {
-            let status = client.full().sync().await?;
-            let is_empty = matches!(
-                Phase::from_name(&status.life),
-                Phase::Uninitialized | Phase::Bootstrapping
-            );
-            if !is_empty || status.other_members().next().is_some() {
-                return Ok(status);
-            }
+        let mut status = client.full().sync().await?;
+        if knows_members(&status) {
+            return Ok(status);
+        }
+        while !knows_members(&status) {
             if !self.wait || status.has_left() {
                 return Err(Failure::new(
                     "this node has not joined its cluster; see `kvs cluster status`",
                 ));
             }
             tokio::time::sleep(POLL_INTERVAL).await;
+            // Unlike a request for a sync, this adds no entry to the audit log.
+            status = client.full().cluster().await?;
         }
+        Ok(client.full().sync().await?)
     }
 
     /// `None` while the comparison runs; an error if there is none.
@@ -163,6 +162,13 @@ impl Comparison {
         let (node, name) = (peer.id, status.called(peer.id));
         Self { node, name, outcome: outcome.to_owned(), repair: None }
     }
+}
+
+/// A node without the data of its cluster may not know the members yet.
+fn knows_members(status: &ClusterStatus) -> bool {
+    let is_empty =
+        matches!(Phase::from_name(&status.life), Phase::Uninitialized | Phase::Bootstrapping);
+    !is_empty || status.other_members().next().is_some()
 }
 
 /// How much longer it may take to be in sync with all members if some are at other sites, whose proofs are relayed.
