@@ -152,8 +152,10 @@ async fn stays(
 }
 
 async fn replace_prefixes_offline(hub: &Cluster, agent: &Agent) -> Result<(), Failure> {
-    // Nothing listens on this port, so the hub is away for the edges.
-    chart::invite(hub, "--hub http://hub:8079 --pull other").await?;
+    // Nothing listens on this port, so the hub is away for the edges. With their present name, they would get the new
+    // prefix from the hub and copy it before the Secret arrives.
+    let away = "away --shared --hub http://hub:8079 --pull other";
+    chart::store_invitation(hub, chart::INVITATION, away).await?;
     until_all_answer(hub, agent, "/kv/other/a", (503, "")).await?;
     stays(hub, |pods| expect(pods.iter().all(is_ready), || "an edge became unready".into())).await
 }
