@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Pod;
-use kube::Client;
 use kube::api::{Api, ListParams};
+use kube::{Client, ResourceExt};
 use kvs_operator_core::crd::{KvsCluster, Mode};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
@@ -34,14 +34,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
             .await?;
     }
     let made = began.elapsed();
-    let all: Api<KvsCluster> = Api::namespaced(testbed.client.clone(), namespace);
-    until("all are settled", Duration::from_mins(5), async || {
-        let all = all.list(&ListParams::default()).await?.items;
-        let open = all.iter().filter(|one| !is_settled(one)).count();
-        expect(open == 0, || format!("{open} clusters are not"))?;
-        Ok(Some(()))
-    })
-    .await?;
+    until_all_settled(&Api::namespaced(testbed.client.clone(), namespace)).await?;
     let settled = began.elapsed();
     let memory = memory(testbed).await?;
     let writes = writes_of_a_restart(testbed).await?;
@@ -56,6 +49,22 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
         "made in {made:.0?}, settled {settled:.0?} after the first was made; {} MiB; writes of a restart: {writes}",
         memory >> 20,
     ))
+}
+
+/// Lists all clusters only once those of the previous list have settled. A list has a megabyte, so asking for one again and again
+/// would take the processors from the operator's requests.
+async fn until_all_settled(clusters: &Api<KvsCluster>) -> Result<(), Failure> {
+    let mut pending: Vec<String> = Vec::new();
+    let are_settled = async || {
+        while let Some(name) = pending.last() {
+            expect(is_settled(&clusters.get(name).await?), || format!("{name} is not"))?;
+            pending.pop();
+        }
+        let all = clusters.list(&ListParams::default()).await?;
+        pending = all.iter().filter(|one| !is_settled(one)).map(ResourceExt::name_any).collect();
+        Ok(pending.is_empty().then_some(()))
+    };
+    until("all are settled", Duration::from_mins(5), are_settled).await.map(drop)
 }
 
 fn is_settled(cluster: &KvsCluster) -> bool {
