@@ -91,6 +91,22 @@ async fn a_missing_archive_is_an_error_unless_archives_are_known_to_be_elsewhere
 }
 
 #[tokio::test]
+async fn a_damaged_archive_gives_no_proof_instead_of_a_wrong_one() {
+    let site = archived().await;
+    let (store, path) = (site.store(), &files(&site)[1]);
+    let log = || LogReader::open(&store, &site.path()).unwrap();
+    let (row, mut bytes) = (log().row(400).unwrap().unwrap(), std::fs::read(path).unwrap());
+    let leaf = bytes.windows(row.len()).position(|window| window == row).unwrap();
+    bytes[leaf] ^= 1;
+    std::fs::write(path, bytes).unwrap();
+    let error = log().consistency(300, 1_200).unwrap_err().to_string();
+    assert!(error.contains("entry 256 of the audit log is damaged"), "{error}");
+    for old in [255, 256, 512, 513] {
+        assert!(log().consistency(old, 1_200).unwrap().is_some(), "{old}");
+    }
+}
+
+#[tokio::test]
 async fn every_change_to_an_archive_is_detected_and_the_error_names_the_file() {
     let site = archived().await;
     let paths = files(&site);

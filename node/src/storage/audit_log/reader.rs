@@ -110,7 +110,23 @@ impl<'a> LogReader<'a> {
         {
             return Err(ProofError::NoArchive(old - 1));
         }
-        Ok(proof?)
+        let proof = proof?;
+        if (self.deleted()..self.sizes.archived).contains(&old) && !old.is_multiple_of(TILE) {
+            self.check_tile(old / TILE)?;
+        }
+        Ok(proof)
+    }
+
+    /// Compares archived leaves with their root in the store. After one wrong proof, a peer would report the log as
+    /// rewritten for ever, even if the archive is restored.
+    fn check_tile(&self, tile: u64) -> Result<(), StoreError> {
+        let first = tile * TILE;
+        if root_of(self.leaves(first, TILE)?) == self.node(TILE_LEVEL, tile)? {
+            return Ok(());
+        }
+        Err(StoreError::Failed(format!(
+            "the archive with entry {first} of the audit log is damaged; see `kvs audit verify`"
+        )))
     }
 }
 
