@@ -85,7 +85,7 @@ fn paths(schemas: &mut Schemas) -> Paths {
         let operation = operation(route, route.operation.to_owned(), schemas);
         add(&mut paths, route.path, method(&route.method), operation.clone());
         match route.endpoint {
-            Endpoint::Prefix(_) => {
+            Endpoint::Prefix(_) if !route.refuses_root => {
                 let id = format!("{}_of_root", route.operation);
                 let of_root = without_prefix(self::operation(route, id, schemas));
                 let path = route.path.replace("/{prefix}", "");

@@ -24,6 +24,8 @@ pub struct Route {
     sub_resource: &'static str,
     pub access: Access,
     pub body: BodyRule,
+    /// Whether the handler of a prefix refuses the root, whose path the OpenAPI document then omits.
+    pub(crate) refuses_root: bool,
     /// Adds the summary, parameters, bodies and responses to the OpenAPI document.
     pub(crate) describe: fn(Description) -> Description,
 }
@@ -145,6 +147,7 @@ impl Route {
             sub_resource: sub_resource(path, &endpoint),
             access: Access::Admin(Right::UpdateCluster),
             body: BodyRule::Ignored,
+            refuses_root: false,
             describe: std::convert::identity,
         }
     }
@@ -156,6 +159,11 @@ impl Route {
 
     pub(crate) const fn body(mut self, body: BodyRule) -> Self {
         self.body = body;
+        self
+    }
+
+    pub(crate) const fn without_root(mut self) -> Self {
+        self.refuses_root = true;
         self
     }
 

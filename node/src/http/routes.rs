@@ -106,6 +106,7 @@ pub static ROUTES: &[Route] = &[
     Route::post("deploy", "/kv/{prefix}/_deployments", Endpoint::Prefix(&deployments::deploy))
         .access(READ_WRITE)
         .body(BodyRule::Batch)
+        .without_root()
         .describe(deployments::describe_deploy),
     Route::get(
         "list_deployments",
@@ -116,6 +117,7 @@ pub static ROUTES: &[Route] = &[
     .describe(deployments::describe_list),
     Route::get("read_deployment", "/kv/{prefix}/_deployment", Endpoint::Prefix(&deployments::read))
         .access(READ)
+        .without_root()
         .describe(deployments::describe_read),
     Route::patch(
         "patch_deployment",
@@ -124,6 +126,7 @@ pub static ROUTES: &[Route] = &[
     )
     .access(READ_WRITE)
     .body(BodyRule::Value)
+    .without_root()
     .describe(deployments::describe_patch),
     Route::delete(
         "release_prefix",
@@ -131,9 +134,11 @@ pub static ROUTES: &[Route] = &[
         Endpoint::Prefix(&deployments::release),
     )
     .access(READ_WRITE)
+    .without_root()
     .describe(deployments::describe_release),
     Route::get("read_delivery", "/kv/{prefix}/_delivery", Endpoint::Prefix(&deployments::delivery))
         .access(READ)
+        .without_root()
         .describe(deployments::describe_delivery),
     Route::get("list_retentions", "/kv/{prefix}/_retention", Endpoint::Prefix(&retention::list))
         .access(READ)

@@ -87,6 +87,15 @@ fn every_reference_resolves() {
 }
 
 #[tokio::test]
+async fn only_reads_that_work_at_the_root_are_described_there() {
+    let (node, description) = (TestNode::start(), description());
+    for path in ["/kv/_ls", "/kv/_deployments", "/kv/_deployment", "/kv/_delivery"] {
+        let is_described = description["paths"][path]["get"].is_object();
+        assert_eq!(is_described, node.get(path).await.status == 200, "{path}");
+    }
+}
+
+#[tokio::test]
 async fn the_description_is_served() {
     let node = TestNode::start();
     let served = node.get("/openapi.json").await.expect(200);

@@ -144,6 +144,11 @@ pub(crate) fn text_like(pattern: &str) -> Schema {
     ObjectBuilder::new().schema_type(Type::String).pattern(Some(pattern)).into()
 }
 
+/// The UUID of a version.
+pub(crate) fn version_id() -> Schema {
+    text_like("^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$")
+}
+
 /// One of a few texts.
 pub(crate) fn one_of(texts: &[&str]) -> Schema {
     let texts = texts.iter().copied();

@@ -6,11 +6,12 @@ use kvs_client::{
     Page, RefusedChange,
 };
 use kvs_core::Prefix;
+use utoipa::openapi::schema::{AdditionalProperties, ObjectBuilder};
 
 use super::keys::batch::parse;
 use crate::http::handler::response::{json, json_with_status};
 use crate::http::handler::{acks, json_body};
-use crate::http::openapi::describe::{Description, switch, text_like};
+use crate::http::openapi::describe::{Description, JSON, one_of, switch, text_like};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::deployment::deploy::{Deployed, Request};
 use crate::operations::deployment::list::{self, Listing, Position};
@@ -108,9 +109,14 @@ pub(crate) async fn patch(mut call: Call, prefix: Prefix) -> HandlerResult {
 }
 
 pub(crate) fn describe_patch(operation: Description) -> Description {
+    // The type of the field has further states, which only a node sets.
+    let patch = ObjectBuilder::new()
+        .property("state", one_of(&["applied", "failed"]))
+        .required("state")
+        .additional_properties(Some(AdditionalProperties::FreeForm(false)));
     with_id(acks::describe_without_default(operation))
         .summary("Records the result of the check of a deployment")
-        .takes_json::<DeploymentPatch>()
+        .takes(&[(JSON, patch.into())], "")
         .answers::<Deployment>(200, "The deployment with its new state.")
 }
 

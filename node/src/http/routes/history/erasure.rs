@@ -5,7 +5,7 @@ use kvs_core::{Key, VersionId};
 
 use crate::http::handler::acks;
 use crate::http::handler::response::json;
-use crate::http::openapi::describe::{Description, switch, text};
+use crate::http::openapi::describe::{Description, switch, version_id};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::erasure;
 
@@ -26,7 +26,7 @@ pub(crate) fn describe(operation: Description) -> Description {
     acks::describe_without_default(operation)
         .summary("Erases the earlier values of a key from its history and its conflicts, on all nodes")
         .details("This cannot be undone, and also applies within a retention period. The current value stays.")
-        .query("keep", text(), "The UUID of the current version, which is required if the key has a value.")
+        .query("keep", version_id(), "The UUID of the current version, which is required if the key has a value.")
         .query("dry_run", switch(), "Only return what would be erased.")
         .answers::<Erased>(200, "What this node has erased, and which copies are out of reach.")
         .refuses(&[404, 412, 422])

@@ -25,7 +25,7 @@ use crate::http::handler::value::{self, Shape};
 use crate::http::handler::{acks, condition, response, ttl};
 use crate::http::openapi::describe::{
     Description, JSON, anything, bytes, reference, response_with, switch, text, text_like,
-    with_header,
+    version_id, with_header,
 };
 use crate::http::routes::consul::describe::NUMBER;
 use crate::http::routes::history::past;
@@ -69,7 +69,7 @@ pub(crate) fn describe_read(operation: Description) -> Description {
         .query("raw", switch(), "Return only the stored bytes.")
         .query(
             "revision",
-            text_like(UUID),
+            version_id(),
             "Return this version, one of those that `_history` lists. It takes precedence over `at`.",
         )
         .header("If-None-Match", text(), "Return 304 if the version has one of these tags.")
@@ -163,7 +163,6 @@ pub(crate) fn describe_delete(operation: Description) -> Description {
 const TTL: &str = "^[1-9][0-9]{0,3}(s|m|h|d)$";
 /// `*` or the tag of a version. Servers also understand lists and other tags.
 const TAGS: &str = "^(\\*|\"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}\")$";
-const UUID: &str = "^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$";
 
 /// Adds the headers of conditional writes.
 pub(crate) fn conditional(operation: Description) -> Description {
