@@ -65,6 +65,10 @@ fn no_node_serves_without_a_write_that_just_precedes_its_start() {
             world.run(10 * SECOND);
             let row = world.write_new_value(writer);
             world.run(SECOND / 4);
+            // The link may still be down, if each attempt to open it has gone to the stopped gateway.
+            world.run_until("the running nodes have the write", SECOND / 100, |world| {
+                (0..world.machines.len()).all(|at| restarted.contains(&at) || world.has(at, &row))
+            })?;
             restarted.for_each(|at| world.start_within(at, SECOND / 10));
             none_serves_without(&mut world, &row)?;
         }
