@@ -108,7 +108,7 @@ impl<H: Host> Mirror<H> {
                     Verdict::Push => pushed.push(local),
                     Verdict::Wait(reason) => drop(self.refused.insert(hub.key, reason.to_owned())),
                     Verdict::Return => {
-                        if self.state.takeover.is_blind(&local) && !local.lacks_lineage {
+                        if self.is_blind(at, &local) && !local.lacks_lineage {
                             self.state.status.note(self.host.now(), BLIND_WRITES);
                         }
                         settled.push(hub.key.clone());

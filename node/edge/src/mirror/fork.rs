@@ -6,6 +6,7 @@ use kvs_types::{NodeId, Timestamp, UnixMillis};
 use serde::{Deserialize, Serialize};
 
 use super::Local;
+use super::spare::FirstContact;
 use crate::message::Entry;
 use crate::receipt::{MAX_RUNS, PushId, Receipt, Run, RunId, append};
 
@@ -32,6 +33,7 @@ pub struct Journal {
     runs: Vec<RunId>,
     /// About when it sent the last push that has no answer, by the hub's time.
     pub(super) unanswered: Option<UnixMillis>,
+    pub(super) first_contact: Option<FirstContact>,
 }
 
 pub type Journals = BTreeMap<NodeId, Journal>;

@@ -109,7 +109,7 @@ impl<H: Host> Mirror<H> {
         }
     }
 
-    fn journals(&self) -> Journals {
+    pub(super) fn journals(&self) -> Journals {
         let mut journals = self.host.journals();
         journals.insert(self.host.node(), self.state.journal.clone());
         journals

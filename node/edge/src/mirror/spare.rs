@@ -23,8 +23,25 @@ pub(super) struct Takeover {
     assumed_since: Option<Timestamp>,
     /// Whether the store has left a hub before, and so has shown its clients what it had pushed.
     has_left: bool,
-    /// The prefixes that were taken for empty by mistake, and for how long.
-    mistaken: Vec<(String, Range<Timestamp>)>,
+    mistaken: Mistakes,
+}
+
+/// The prefixes that were taken for empty by mistake, and for how long.
+type Mistakes = Vec<(String, Range<Timestamp>)>;
+
+/// What a node has learned from its first contact under an invitation.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct FirstContact {
+    hub_time: UnixMillis,
+    edge_time: Timestamp,
+    mistaken: Mistakes,
+}
+
+fn was_written_during(mistakes: &Mistakes, local: &Local) -> bool {
+    local.version.is_some()
+        && mistakes.iter().any(|(prefix, period)| {
+            is_within(&local.entry.key, prefix) && period.contains(&local.timestamp)
+        })
 }
 
 impl Takeover {
@@ -35,14 +52,6 @@ impl Takeover {
 
     pub(super) fn end(&mut self, prefix: &str) {
         self.mistaken.retain(|(mistaken, _)| !is_within(mistaken, prefix));
-    }
-
-    /// Whether a client has written this version while the edge wrongly showed its prefix as empty.
-    pub(super) fn is_blind(&self, local: &Local) -> bool {
-        local.version.is_some()
-            && self.mistaken.iter().any(|(prefix, period)| {
-                is_within(&local.entry.key, prefix) && period.contains(&local.timestamp)
-            })
     }
 }
 
@@ -91,8 +100,29 @@ impl<H: Host> Mirror<H> {
         if let Some(assignment) = &hub.assignment {
             let now = Timestamp::at(self.host.separate().await?);
             self.state.note_filled(&assignment.filled, now, hub.replaces.is_some());
+            if self.state.takeover.assumed_since.is_some() {
+                let mistaken = self.state.takeover.mistaken.clone();
+                self.state.journal.first_contact =
+                    Some(FirstContact { hub_time: hub.time, edge_time: now, mistaken });
+            }
         }
         self.state.takeover.assumed_since = None;
         Ok(())
+    }
+
+    /// Whether a client has written this version while the edge wrongly showed its prefix as empty.
+    ///
+    /// In a partition, several nodes can make a first contact. The earliest one counts, since the later ones find the edge's
+    /// own pushes at the hub.
+    pub(super) fn is_blind(&self, at: usize, local: &Local) -> bool {
+        if !was_written_during(&self.state.takeover.mistaken, local) {
+            return false;
+        }
+        let since = self.since(at, &local.entry.key);
+        let contacts = self.journals().into_values().filter_map(|journal| journal.first_contact);
+        contacts
+            .filter(|contact| contact.edge_time >= since)
+            .min_by_key(|contact| contact.hub_time)
+            .is_none_or(|earliest| was_written_during(&earliest.mistaken, local))
     }
 }

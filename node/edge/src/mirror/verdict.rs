@@ -37,7 +37,7 @@ impl<H: Host> Mirror<H> {
     /// Whether the verdict depends on what the hub has. Other keys are pushed without reading them there.
     pub(super) fn is_doubtful(&self, at: usize, local: &Local) -> bool {
         self.is_unknown(at, local)
-            || self.state.takeover.is_blind(local)
+            || self.is_blind(at, local)
             || self.state.pushes.forks.iter().any(|fork| fork.concerns(local))
             || self.is_returned(at, local)
             || self.is_delivered(at, local)
@@ -56,7 +56,7 @@ impl<H: Host> Mirror<H> {
             Verdict::Equal
         } else if self.is_unknown(at, local) {
             in_sync(if self.is_revived(at, hub) { Verdict::Push } else { Verdict::Return })
-        } else if self.state.takeover.is_blind(local) && is_at_hub {
+        } else if self.is_blind(at, local) && is_at_hub {
             in_sync(Verdict::Return)
         } else if pushes.forks.iter().any(|fork| fork.has_replaced(local, hub, since, is_returned))
         {
@@ -95,7 +95,7 @@ impl<H: Host> Mirror<H> {
     }
 
     /// Since when a key is pushed.
-    fn since(&self, at: usize, key: &str) -> Timestamp {
+    pub(super) fn since(&self, at: usize, key: &str) -> Timestamp {
         let narrower = self.state.widened.iter().filter(|(narrower, _)| is_within(key, narrower));
         let since =
             narrower.map(|(_, since)| *since).fold(self.state.status.prefixes[at].since, u64::min);

@@ -16,7 +16,7 @@ use kvs_edge::is_within;
 use crate::store::Node;
 use crate::world::{DAY, Edge, PULLED, PUSHED, Simulation};
 
-const ONCE_FAILED: [u64; 5] = [503_581, 503_773, 504_174, 504_408, 509_494];
+const ONCE_FAILED: [u64; 6] = [503_581, 503_773, 504_174, 504_408, 509_494, 375_816_245];
 
 #[test]
 fn edges_and_their_hub_end_with_the_last_writes_of_each_owner() {

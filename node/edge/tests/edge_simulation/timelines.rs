@@ -248,6 +248,28 @@ fn a_spare_whose_invitation_is_too_old_to_know_of_a_key_does_not_reset_it() {
 }
 
 #[test]
+fn a_node_that_reaches_the_hub_second_undoes_no_write_since_the_first_did() {
+    for (is_filled, has_value) in [(false, false), (false, true), (true, false), (true, true)] {
+        let mut simulation = Simulation::new(0);
+        if is_filled {
+            simulation.world().change(STOCK, true);
+            simulation.repair();
+        }
+        simulation.world().edges[0] = Edge::new(2, PUSHED[0]);
+        simulation.boot(0);
+        let cut_off = simulation.mirrors.remove(&(0, 0)).unwrap();
+        simulation.start(0, 1);
+        simulation.settle();
+        simulation.world().change(STOCK, true);
+        simulation.settle();
+        simulation.mirrors.remove(&(0, 1));
+        simulation.world().change(STOCK, has_value);
+        simulation.mirrors.insert((0, 0), cut_off);
+        simulation.repair();
+    }
+}
+
+#[test]
 fn a_spare_or_a_snapshot_that_reaches_a_lagging_node_undoes_nothing_after_the_partition() {
     for is_spare in [true, false] {
         play(|simulation| {
