@@ -24,7 +24,7 @@ pub struct Route {
     sub_resource: &'static str,
     pub access: Access,
     pub body: BodyRule,
-    /// Whether the handler of a prefix refuses the root, whose path the OpenAPI document then omits.
+    /// Whether the route of a prefix does not exist for the root.
     pub(crate) refuses_root: bool,
     /// Adds the summary, parameters, bodies and responses to the OpenAPI document.
     pub(crate) describe: fn(Description) -> Description,
@@ -267,6 +267,7 @@ impl<'a> RequestPath<'a> {
             (Self::Other(path), Endpoint::Name(_) | Endpoint::TwoNames(_)) => {
                 names(route.path, path).is_some()
             }
+            (Self::Kv { path: "", .. }, _) if route.refuses_root => false,
             (Self::Kv { sub_resource, .. }, Endpoint::Key(_) | Endpoint::Prefix(_)) => {
                 sub_resource == route.sub_resource
             }

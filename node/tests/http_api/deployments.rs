@@ -92,7 +92,8 @@ async fn a_refused_deployment_writes_neither_keys_nor_records() {
     {
         next(&node, "", wrong).await.assert_kind(422, "content-wrong");
     }
-    post(&node, "_deployments", &json!({ "id": "d-1" })).await.expect(422);
+    let at_root = post(&node, "_deployments", &json!({ "id": "d-1" })).await.expect(405);
+    assert_eq!(at_root.header("allow"), "GET, HEAD");
     assert_eq!(content(&node).await, json!({}));
     assert!(listed(&node, "/kv/_deployments").await.is_empty());
 }
