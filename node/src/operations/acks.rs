@@ -30,14 +30,13 @@ impl AckParameters {
 pub(crate) struct Acks(pub(crate) Option<Copies>);
 
 impl Acks {
-    /// What writes of `keys` need: what the request asks for, else the most that their metadata does. If fewer nodes
-    /// or sites can be reached, nothing is written.
-    pub(crate) async fn check(
+    /// What writes of `keys` need: what the request asks for, else the most that their metadata does.
+    pub(crate) async fn of(
         context: &Context,
         asked: AckParameters,
         keys: impl Iterator<Item = &Key>,
     ) -> Result<Self, Error> {
-        let (members, reachable) = members(&context.node);
+        let (members, _) = members(&context.node);
         let mut needed = asked.copies(members);
         for key in keys {
             if let Some(meta) = context.database().defaults_for(key).await? {
@@ -45,6 +44,18 @@ impl Acks {
                 needed = needed.and(AckParameters { acks, sites }.copies(members));
             }
         }
+        Ok(Self((needed != Copies::NONE).then_some(needed)))
+    }
+
+    /// The same before a write. If fewer nodes or sites can be reached, nothing is written.
+    pub(crate) async fn check(
+        context: &Context,
+        asked: AckParameters,
+        keys: impl Iterator<Item = &Key>,
+    ) -> Result<Self, Error> {
+        let acks = Self::of(context, asked, keys).await?;
+        let Some(needed) = acks.0 else { return Ok(acks) };
+        let (_, reachable) = members(&context.node);
         if reachable.sites < needed.sites {
             return Err(Error::TooFewSites { needed: needed.sites, reachable: reachable.sites });
         }
@@ -55,7 +66,7 @@ impl Acks {
                 return Err(Error::TooFewNodes { needed, reachable });
             }
         }
-        Ok(Self((needed != Copies::NONE).then_some(needed)))
+        Ok(acks)
     }
 }
 

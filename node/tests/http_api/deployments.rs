@@ -78,6 +78,19 @@ async fn a_deployment_is_listed_with_its_changes_and_survives_a_restart() {
 }
 
 #[tokio::test]
+async fn a_repeated_deployment_that_too_few_nodes_have_is_only_accepted() {
+    let node = TestNode::start();
+    let body = json!({ "id": "d-1", "items": items(&json!({ "a": 1 })) });
+    post(&node, "shop/_deployments", &body).await.expect(201);
+    for query in ["acks=2", "sites=2"] {
+        post(&node, &format!("shop/_deployments?{query}"), &body).await.expect(202);
+    }
+    node.call("PUT /kv/shop/a/_metadata", &[], r#"{"acks":2}"#).await.expect(200);
+    let repeated = post(&node, "shop/_deployments", &body).await.expect(202);
+    assert_eq!(repeated.header("kvs-acks"), "1");
+}
+
+#[tokio::test]
 async fn a_refused_deployment_writes_neither_keys_nor_records() {
     let node = TestNode::start();
     node.put("/kv/shop/port/_schema", r#"{"maximum":9}"#).await.expect(200);

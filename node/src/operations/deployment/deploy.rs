@@ -100,7 +100,7 @@ impl Request {
             // It is written, so the error must not say otherwise.
             (Ok(_), Err(error)) => Err(Error::Internal(error.to_string())),
             (Err(_), Ok(stored)) if stored.entry.request_hash == self.hash => {
-                let acks = Acks::check(context, acks, std::iter::once(&self.prefix)).await;
+                let acks = self.acks_of_repetition(context, acks).await;
                 let acks = acks.map_err(|error| Error::Internal(error.to_string()))?;
                 Ok(Deployed::Before(described(stored), acks))
             }
@@ -109,6 +109,22 @@ impl Request {
             }
             (Err(error), Err(_)) => Err(error),
         }
+    }
+
+    /// A repeated request waits for the same copies as the first. It is written, so too few nodes cannot refuse it.
+    async fn acks_of_repetition(
+        &self,
+        context: &Context,
+        asked: AckParameters,
+    ) -> Result<Acks, Error> {
+        let (prefix, id) = (self.prefix.clone(), self.fields.id.clone());
+        let keys = read(context, move |view| {
+            let changes = view.changed_keys(&prefix, &id)?.unwrap_or_default();
+            let keys = changes.iter().map(|change| Key::client(&change.key));
+            Ok(keys.collect::<Result<Vec<_>, _>>()?)
+        })
+        .await?;
+        Acks::of(context, asked, keys.iter()).await
     }
 
     async fn write(
