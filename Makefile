@@ -94,7 +94,8 @@ test-all: test lint test-system test-docs test-clients test-packages test-consol
 test-system: ## run the tests that need root or a server: partitions, full disks, S3, the rolling upgrade
 	@scripts/setup system
 	@node/tests/power/selftest
-	@released=$$(scripts/released-program); KVS_RELEASED=$$released e2e/interop/with-s3 moto $(TEST) --no-fail-fast --tests -- --ignored
+	@last=$$(scripts/released-program); older=$$(scripts/released-program 0.2); \
+	  KVS_RELEASED=$$last KVS_RELEASED_0_2=$$older e2e/interop/with-s3 moto $(TEST) --no-fail-fast --tests -- --ignored
 
 test-docs: ## run the commands and the example programs of the docs
 	@scripts/setup clients

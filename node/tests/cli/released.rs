@@ -152,9 +152,19 @@ fn a_standalone_store_of_release_0_1_says_what_needs_an_upgrade_and_has_it_after
 }
 
 #[test]
-fn a_store_of_release_0_2_needs_no_upgrade() {
-    let owner = Owner::of(&Path::new(PROJECT).join("node/tests/released/0.2.0-5841705"), "clean");
-    assert!(owner.ask("cluster upgrade").contains("already has the newest format"));
+fn a_store_of_release_0_2_or_later_needs_no_upgrade() {
+    for release in ["0.2.0-5841705", "0.3.0-0bc2504"] {
+        let owner =
+            Owner::of(&Path::new(PROJECT).join("node/tests/released").join(release), "clean");
+        assert!(owner.ask("cluster upgrade").contains("already has the newest format"));
+    }
+}
+
+#[test]
+fn a_store_of_release_0_3_keeps_its_edge_and_its_enrolment() {
+    let owner = Owner::of(&Path::new(PROJECT).join("node/tests/released/0.3.0-0bc2504"), "clean");
+    assert!(owner.ask("edge list").contains("till"));
+    assert!(owner.ask("edge enrolment list").contains("shop"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use crate::support::{
     DEADLINE, Home, PartitionedSite, Process, Site, TestClock, all_connected, all_converged, kvs,
-    last_release, wait,
+    release_0_2, wait,
 };
 
 /// Prints all keys below `app` in one line.
@@ -287,10 +287,10 @@ async fn commands_get_the_values_of_several_prefixes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the program of the last release in KVS_RELEASED"]
-async fn commands_read_the_values_from_a_node_of_the_last_release() {
+#[ignore = "needs the program of release 0.2 in KVS_RELEASED_0_2"]
+async fn commands_read_the_values_from_a_node_of_release_0_2() {
     let site = Site::new();
-    let home = site.home(1, "clustering_enabled: false\n").with_program(&last_release());
+    let home = site.home(1, "clustering_enabled: false\n").with_program(&release_0_2());
     follow_values(&home.start_ready().await).await;
 }
 

@@ -3,7 +3,7 @@
 
 mod sites;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use kvs_core::Format;
 use kvs_testing::sessions::Sessions;
@@ -11,8 +11,8 @@ use kvs_testing::sessions::Sessions;
 use crate::cluster::balancer::{Balancer, NODES, running};
 use crate::support::deployment::{Deployment, Role};
 use crate::support::{
-    DEADLINE, Home, KVS, PORT, Process, Site, all_connected, all_converged, last_release, seed,
-    wait,
+    DEADLINE, Home, KVS, PORT, Process, Site, all_connected, all_converged, last_release,
+    release_0_2, seed, wait,
 };
 
 /// Acknowledged writes between two restarts.
@@ -72,12 +72,21 @@ async fn a_cluster_that_still_has_the_format_of_release_0_1_is_upgraded_too() {
     upgrade_and_return(Format::Three).await;
 }
 
-/// The nodes are upgraded one by one, and then return in the same order. So each release is once on each side of a
-/// link or a mirror while the other release is on the other side.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the program of the last release in KVS_RELEASED"]
 async fn both_releases_replicate_with_each_other_in_every_role() {
-    let released = last_release();
+    replicate_in_every_role(last_release()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the program of release 0.2 in KVS_RELEASED_0_2"]
+async fn release_0_2_still_replicates_with_this_one_in_every_role() {
+    replicate_in_every_role(release_0_2()).await;
+}
+
+/// The nodes are upgraded one by one, and then return in the same order. So each release is once on each side of a
+/// link or a mirror while the other release is on the other side.
+async fn replicate_in_every_role(released: PathBuf) {
     let roll = async |role| {
         let mut deployment =
             Deployment::start(role, &mut |home| home.with_program(&released)).await?;

@@ -25,7 +25,7 @@ pub(crate) use machine::{
 };
 pub(crate) use network::{Network, PartitionedSite};
 pub(crate) use process::Process;
-pub(crate) use program::{KVS, import, kvs, last_release, signal};
+pub(crate) use program::{KVS, import, kvs, last_release, release_0_2, signal};
 pub(crate) use requests::{all_connected, all_converged, all_ready, fetch, http, json, problem};
 pub(crate) use site::{PEER_PORT, PORT, Site};
 pub(crate) use sites::{LINK_PORT, TwoSites, all_linked, all_settled, gateway};

@@ -11,11 +11,19 @@ use super::Process;
 /// The path of the program under test.
 pub(crate) const KVS: &str = env!("CARGO_BIN_EXE_kvs");
 
-/// The program of the last release. Its path is absolute, since each node runs in a folder of its own.
 pub(crate) fn last_release() -> PathBuf {
-    let path = std::env::var_os("KVS_RELEASED")
-        .expect("KVS_RELEASED must name the program that `scripts/released-program` builds");
-    std::fs::canonicalize(path).expect("KVS_RELEASED names no file")
+    released_program("KVS_RELEASED")
+}
+
+/// The last release without deployments, assignments and receipts. Edges may run it long after their hub was upgraded.
+pub(crate) fn release_0_2() -> PathBuf {
+    released_program("KVS_RELEASED_0_2")
+}
+
+/// The path is absolute, since each node runs in a folder of its own.
+fn released_program(variable: &str) -> PathBuf {
+    let path = std::env::var_os(variable).and_then(|path| std::fs::canonicalize(path).ok());
+    path.unwrap_or_else(|| panic!("{variable} must name a program of `scripts/released-program`"))
 }
 
 pub(crate) fn kvs() -> Command {

@@ -11,7 +11,7 @@ use super::losses::{back_up, restore};
 use super::{
     AUTH, Hub, SHOP, administrator, invite, start_edge, until_error, until_mirrored, until_value,
 };
-use crate::support::{Disk, DiskFault, Home, Site, all_ready, http, json, last_release, wait};
+use crate::support::{Disk, DiskFault, Home, Site, all_ready, http, json, release_0_2, wait};
 
 const PREFIX: &str = "catalog";
 
@@ -258,11 +258,11 @@ async fn every_node_of_the_hub_lists_an_edge_that_moves_between_them() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the program of the last release in KVS_RELEASED"]
+#[ignore = "needs the program of release 0.2 in KVS_RELEASED_0_2"]
 async fn an_old_edge_gets_a_deployment_and_is_listed_as_unable_to_confirm_it() {
     let hub = Hub::start("").await;
     let home = hub.site.home(2, &hub.invite(SHOP));
-    let edge = start_edge(&home.with_program(&last_release())).await;
+    let edge = start_edge(&home.with_program(&release_0_2())).await;
     let large = "1".repeat(200_000);
     deploy(&hub.root, "d-1", ["a", "b", "c"].map(|key| put(key, &large)).into()).await;
     until_value(&edge.client(), "catalog/c", Some(&large)).await;
@@ -274,12 +274,12 @@ async fn an_old_edge_gets_a_deployment_and_is_listed_as_unable_to_confirm_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the program of the last release in KVS_RELEASED"]
+#[ignore = "needs the program of release 0.2 in KVS_RELEASED_0_2"]
 async fn an_edge_that_has_reported_to_an_old_hub_confirms_after_its_upgrade() {
     let mut hub = Hub::start("").await;
     hub.process.stop().await;
-    hub.process = hub.home.with_program(&last_release()).start_ready().await;
-    let invitation = invite(&hub.home.with_program(&last_release()), SHOP);
+    hub.process = hub.home.with_program(&release_0_2()).start_ready().await;
+    let invitation = invite(&hub.home.with_program(&release_0_2()), SHOP);
     let _edge = start_edge(&hub.site.home(2, &invitation)).await;
     hub.process.stop().await;
     hub.process = hub.home.start_ready().await;

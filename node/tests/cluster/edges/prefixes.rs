@@ -6,7 +6,7 @@ use kvs_client::Client;
 use kvs_edge::status::CopyState;
 
 use super::{Hub, start_edge, until_error, until_mirrored, until_status, until_value};
-use crate::support::{Disk, DiskFault, Home, Process, last_release, problem, wait};
+use crate::support::{Disk, DiskFault, Home, Process, problem, release_0_2, wait};
 
 const NARROW: &str = "cache --pull config/web --pull flags";
 const WIDE: &str = "cache --pull config";
@@ -148,12 +148,12 @@ async fn an_edge_that_is_not_shared_widens_a_prefix_and_keeps_a_dropped_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the program of the last release in KVS_RELEASED"]
+#[ignore = "needs the program of release 0.2 in KVS_RELEASED_0_2"]
 async fn an_upgrade_heals_an_edge_that_took_its_copies_for_its_own_keys() {
     for (sharing, own) in [(" --shared", "own"), (" --shared", "config/own"), ("", "own")] {
         let hub = Hub::start("").await;
         let home = hub.site.home(2, &hub.invite(&format!("{NARROW}{sharing}")));
-        let (edge, past) = mirrored(&hub, &home.with_program(&last_release())).await;
+        let (edge, past) = mirrored(&hub, &home.with_program(&release_0_2())).await;
         home.run(["put", own, "1"]);
         hub.invite(&format!("{WIDE}{sharing}"));
         until_error(&edge, "move or delete them").await;

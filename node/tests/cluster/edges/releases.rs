@@ -1,15 +1,15 @@
-//! Hubs, edges and invitations of the last release, with those of this one.
+//! Hubs, edges and invitations of release 0.2, with those of this one.
 
 use super::{Hub, SHOP, invite, start_edge, until_mirrored, until_value};
-use crate::support::last_release;
+use crate::support::release_0_2;
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the program of the last release in KVS_RELEASED"]
+#[ignore = "needs the program of release 0.2 in KVS_RELEASED_0_2"]
 async fn an_old_edge_is_listed_with_what_it_mirrors_and_follows_after_its_upgrade() {
     let hub = Hub::start("").await;
     hub.put("promo/a", "1").await;
     let home = hub.site.home(2, &hub.invite(SHOP));
-    let edge = start_edge(&home.with_program(&last_release())).await;
+    let edge = start_edge(&home.with_program(&release_0_2())).await;
     hub.until_listed(|edge| edge.state == "ok" && edge.mirrored.is_some()).await;
     hub.run("edge invite shop --pull catalog --pull promo --push state");
     hub.until_listed(|edge| edge.state == "updating" && edge.version.as_deref() == Some("0.2"))
@@ -23,10 +23,10 @@ async fn an_old_edge_is_listed_with_what_it_mirrors_and_follows_after_its_upgrad
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the program of the last release in KVS_RELEASED"]
+#[ignore = "needs the program of release 0.2 in KVS_RELEASED_0_2"]
 async fn a_new_edge_works_with_an_old_hub_and_its_invitation_outlasts_revoked_keys() {
     let mut hub = Hub::start("").await;
-    let old = hub.home.with_program(&last_release());
+    let old = hub.home.with_program(&release_0_2());
     hub.process.stop().await;
     hub.process = old.start_ready().await;
     hub.put("catalog/a", "0").await;

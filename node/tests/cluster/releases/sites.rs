@@ -147,7 +147,7 @@ impl Fleet {
         }
     }
 
-    /// Leaves records in every store that the last release does not know.
+    /// Leaves records of a deployment in every store, which the last release must read after the return.
     async fn deploy(&self) {
         let folder = self.homes[0].folder().join("config");
         std::fs::create_dir(&folder).unwrap();
