@@ -77,7 +77,7 @@ impl Edges {
         let _sender_is_here = Box::pin(is_partial.wait_for(|is_partial| !is_partial)).await.is_ok();
     }
 
-    /// Hold it from reading terms or routes until their change is saved.
+    /// Hold it from reading terms, routes or the state of a stopped mirror until their change is saved.
     pub async fn turn_of_administrators(&self) -> MutexGuard<'_, ()> {
         self.administration.lock().await
     }

@@ -1,6 +1,7 @@
 //! The node as a part of an edge or of a hub. `kvs-edge` has the mirror's decisions, and `operations/hub.rs` the hub's side.
 
 mod connection;
+mod departure;
 mod guards;
 mod hidden;
 mod host;

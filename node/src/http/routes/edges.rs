@@ -9,7 +9,6 @@ use kvs_edge::fleet::{InvitedEdge, NewEdge};
 use kvs_edge::status::{Edge, EdgeStatus};
 
 use super::accounts::{self, PageQuery};
-use crate::database::edges::{EdgeRecord, Routes};
 use crate::http::handler::json_body;
 use crate::http::handler::response::json;
 use crate::http::openapi::describe::Description;
@@ -68,7 +67,9 @@ pub(crate) async fn leave(call: Call) -> HandlerResult {
     if call.database().settings().edge_file.is_some() {
         return Err(Problem::StillInvited);
     }
-    hub::save(&call, &[EdgeRecord::Routes(Routes::default()), EdgeRecord::Own(None)]).await?;
+    for result in call.node.leave_hub(call.caller.subject()).await.map_err(Error::from)? {
+        result.map_err(Error::from)?;
+    }
     json(&last)
 }
 

@@ -16,10 +16,11 @@ use kvs_edge::receipt::{Run, RunId};
 use kvs_edge::status::Direction;
 use tokio::time::sleep;
 
+use super::departure::resign;
 use super::host::MirrorHost;
 use super::standby::Standby;
 use super::{load_invitation, recovery, route, with_named_files};
-use crate::database::edges::{EdgeRecord, OwnMirror};
+use crate::database::edges::OwnMirror;
 use crate::node::Node;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -65,17 +66,6 @@ async fn load(node: &Node, path: PathBuf) -> Result<Invitation, String> {
     let loading =
         tokio::task::spawn_blocking(move || load_invitation(&path).and_then(with_named_files));
     node.complete_invitation(loading.await.map_err(|error| error.to_string())??)
-}
-
-/// Lets another node take over from this one, which no longer has an invitation.
-async fn resign(node: &Node) {
-    let me = Some(node.database.identity().node);
-    let Some(mut own) = node.database.edges().own().filter(|own| own.runner == me) else { return };
-    own.runner = None;
-    let writes = EdgeRecord::Own(Some(own)).to_write().into_iter().collect();
-    if let Err(error) = node.database.write(writes).await {
-        tracing::warn!(%error, "cannot hand the mirror over to another node");
-    }
 }
 
 struct Runner {
