@@ -224,6 +224,8 @@ impl<H: Host> Mirror<H> {
         self.copy(&changes.keys, &BTreeMap::new()).await?;
         self.local_cursor = Some(changes.cursor);
         if !changes.more && self.is_pushing_all() {
+            let has_news =
+                !changes.keys.is_empty() || self.ends_pending_writes(changes.latest).await?;
             self.state.pushed_up_to = changes.latest;
             if self.deferred_keys().next().is_none() {
                 self.sent_up_to[0] = changes.complete_up_to;
@@ -234,11 +236,25 @@ impl<H: Host> Mirror<H> {
                 self.state.delivered_up_to = changes.complete_up_to;
             }
             self.note_pushed();
-            if !changes.keys.is_empty() {
+            if has_news {
                 self.save().await?;
             }
         }
         Ok(changes.more)
+    }
+
+    /// Whether a prefix has writes that count as pending, and has none after `latest`. An earlier step has then pushed
+    /// them: during a comparison, or before the store had announced their timestamps. Other nodes of the edge show them
+    /// as pending until the state is saved.
+    async fn ends_pending_writes(&mut self, latest: Timestamp) -> Result<bool, Fault> {
+        for pushed in self.state.status.in_direction(Direction::Push) {
+            if self.host.has_changed(&pushed.prefix, self.state.pushed_up_to).await?
+                && !self.host.has_changed(&pushed.prefix, latest).await?
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     async fn follow_hub(&mut self, wait: bool) -> Result<(), Fault> {

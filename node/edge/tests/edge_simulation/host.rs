@@ -255,14 +255,16 @@ impl Host for SimulatedHost {
 
     async fn changes(&mut self, state: &State, after: Option<&str>) -> Result<LocalChanges, Fault> {
         self.followed = self.seen();
-        let Edge { store, .. } = &self.world.borrow().edges[self.edge];
+        let world = &mut *self.world.borrow_mut();
+        let Edge { store, .. } = &world.edges[self.edge];
         let ((mut keys, cursor), node) =
             (store.changes(self.node, after).ok_or(Fault::Reset)?, &store.nodes[self.node]);
         let is_pushed = |key: &str| {
             state.status.in_direction(Direction::Push).any(|at| is_within(key, &at.prefix))
         };
         keys.retain(|key| is_pushed(key) || node.versions[key].origin != self.node);
-        let latest = Timestamp::at(UnixMillis(store.last_stamp));
+        let outdated = world.outdated_timestamp.take_if(|_| !keys.is_empty());
+        let latest = Timestamp::at(UnixMillis(outdated.unwrap_or(store.last_stamp)));
         let complete_up_to = if store.nodes.len() == 1 {
             latest
         } else {

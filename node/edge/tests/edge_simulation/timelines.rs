@@ -76,6 +76,21 @@ fn a_push_that_arrives_after_a_later_one_is_corrected() {
 }
 
 #[test]
+fn a_write_that_lands_while_changes_are_read_is_soon_saved_as_pushed() {
+    play(|simulation| {
+        let mut world = simulation.world();
+        world.outdated_timestamp = Some(world.edges[0].store.last_stamp);
+        world.change(STOCK, true);
+        let written = world.edges[0].store.last_stamp;
+        drop(world);
+        (0..100).for_each(|_| simulation.advance(10));
+        let world = simulation.world();
+        assert_eq!(world.outdated_timestamp, None);
+        assert!(world.edges[0].saved.0.pushed_up_to.millis().0 >= written);
+    });
+}
+
+#[test]
 fn nodes_of_the_hub_that_lag_never_set_a_value_back() {
     play(|simulation| {
         for round in 0..200 {
