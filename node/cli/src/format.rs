@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use jiff::Timestamp;
 use kvs_client::{JSON_CONTENT_TYPE, Value};
+pub use kvs_system::format::{duration, shell_word, utc};
 use kvs_system::text::escaped;
 use uuid::Uuid;
 
@@ -37,14 +37,6 @@ pub fn time(millis: u64) -> String {
     if output::is_terminal() { relative_time(millis) } else { utc(millis) }
 }
 
-pub fn utc(millis: u64) -> String {
-    let timestamp = i64::try_from(millis).ok().map(Timestamp::from_millisecond);
-    match timestamp {
-        Some(Ok(timestamp)) => format!("{timestamp:.3}"),
-        _ => format!("{millis} ms"),
-    }
-}
-
 pub(crate) fn relative_time(millis: u64) -> String {
     relative(SystemClock.now().0, millis)
 }
@@ -57,17 +49,6 @@ fn relative(now: u64, millis: u64) -> String {
     };
     let count = counted(seconds / length, unit);
     if millis > now { format!("in {count}") } else { format!("{count} ago") }
-}
-
-/// A duration in its two largest units.
-pub fn duration(seconds: u64) -> String {
-    let (minutes, hours, days) = (seconds / 60, seconds / 3_600, seconds / 86_400);
-    match (days, hours, minutes) {
-        (0, 0, 0) => format!("{seconds}s"),
-        (0, 0, _) => format!("{minutes}m {}s", seconds % 60),
-        (0, ..) => format!("{hours}h {}m", minutes % 60),
-        _ => format!("{days}d {}h", hours % 24),
-    }
 }
 
 /// The `ttl` with which a value expires at a time in Unix milliseconds.
@@ -118,15 +99,6 @@ fn shortened(text: &str) -> String {
     let start: String = rest.by_ref().take(EXCERPT).collect();
     let more = if rest.next().is_some() { "…" } else { "" };
     format!("{}{more}", escaped(&start))
-}
-
-/// A word for a shell, in quotes if it needs them.
-pub fn shell_word(word: &str) -> String {
-    let is_plain = |c: char| c.is_alphanumeric() || "/._-+:@%=,".contains(c);
-    if !word.is_empty() && word.chars().all(is_plain) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
 }
 
 /// The options that have a value, as they are appended to a command.

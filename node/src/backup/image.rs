@@ -56,7 +56,7 @@ pub enum ImageError {
 /// How a person declares that a store is the only one with its secrets.
 pub fn if_moved(data_dir: &Path) -> String {
     let note = birthplace::path(data_dir);
-    let note = kvs_cli::format::shell_word(&note.to_string_lossy());
+    let note = kvs_system::format::shell_word(&note.to_string_lossy());
     format!(
         "if the store was only moved, run `truncate -s 0 {note}` first, and it keeps its secrets"
     )

@@ -155,5 +155,5 @@ pub(crate) fn describe_purged(complete_from: UnixMillis) -> String {
 }
 
 fn utc(time: UnixMillis) -> String {
-    kvs_cli::format::utc(time.0)
+    kvs_system::format::utc(time.0)
 }

@@ -4,6 +4,7 @@ pub mod config;
 pub mod daemon;
 pub mod data_dir;
 pub mod draft;
+pub mod format;
 pub mod listener;
 pub mod log_throttle;
 pub mod logging;

@@ -28,6 +28,11 @@ pub struct SiteStatus {
 }
 
 impl SiteStatus {
+    /// The lag in milliseconds, if it is more than a minute. The alert `KvsSiteLagging` has the same limit.
+    pub fn unusual_lag(&self) -> Option<u64> {
+        self.lag.filter(|lag| *lag > 60_000)
+    }
+
     /// Whether it is the site of this node.
     pub fn is_local(&self) -> bool {
         self.connection() == SiteConnection::Local

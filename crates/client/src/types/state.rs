@@ -102,6 +102,11 @@ impl ClusterStatus {
 }
 
 impl PeerStatus {
+    /// While the log of a peer does not arrive, a count of zero missing versions means nothing.
+    pub fn is_lag_known(&self) -> bool {
+        self.stream() == StreamState::Open || self.versions_behind > 0
+    }
+
     /// The field `life`.
     pub fn phase(&self) -> Option<Phase> {
         self.life.as_deref().map(Phase::from_name)

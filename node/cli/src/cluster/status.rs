@@ -194,9 +194,8 @@ fn ago(millis: u64) -> String {
     format!("{} ago", format::duration(millis / 1_000))
 }
 
-/// While the log of a peer does not arrive, a count of zero missing versions means nothing.
 pub fn is_lag_known(peer: &PeerStatus) -> bool {
-    peer.stream() == StreamState::Open || peer.versions_behind > 0
+    peer.is_lag_known()
 }
 
 #[cfg(test)]

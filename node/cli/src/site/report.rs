@@ -8,9 +8,6 @@ use crate::format::or_dash;
 use crate::output::{self, Table};
 use crate::{CommandResult, format};
 
-/// The lag that is reported, in milliseconds. The alert `KvsSiteLagging` has the same limit.
-const MAX_LAG: u64 = 60_000;
-
 pub(crate) fn print_tables(status: &ClusterStatus) -> CommandResult {
     sites(status).print()?;
     if status.links.is_empty() {
@@ -51,7 +48,7 @@ fn links(status: &ClusterStatus) -> Table {
 }
 
 pub fn unusual_lag(site: &SiteStatus) -> Option<String> {
-    site.lag.filter(|lag| *lag > MAX_LAG).map(|lag| format::duration(lag / 1_000))
+    site.unusual_lag().map(|lag| format::duration(lag / 1_000))
 }
 
 /// During a rotation: which members have which secrets.
@@ -105,6 +102,6 @@ mod tests {
     #[test]
     fn a_lag_of_more_than_a_minute_is_reported() {
         let is_reported = |lag| unusual_lag(&status(&[], &[], lag).sites[0]).is_some();
-        assert_eq!([MAX_LAG, MAX_LAG + 1].map(is_reported), [false, true]);
+        assert_eq!([60_000, 60_001].map(is_reported), [false, true]);
     }
 }

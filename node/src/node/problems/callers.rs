@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use kvs_cli::format::utc;
 use kvs_core::account::User;
+use kvs_system::format::utc;
 
 use super::{Code, Facts, Problem};
 use crate::database::Database;

@@ -30,7 +30,10 @@ fn wrong(now: Now) -> Option<Problem> {
             relation(now.wall, now.time)
         )
     } else if now.wall < timekeeper::EARLIEST {
-        format!("the clock of this node is not set: it shows {}", kvs_cli::format::utc(now.wall.0))
+        format!(
+            "the clock of this node is not set: it shows {}",
+            kvs_system::format::utc(now.wall.0)
+        )
     } else {
         return None;
     };
@@ -97,5 +100,5 @@ fn relation(one: UnixMillis, other: UnixMillis) -> String {
 }
 
 fn words(span: Duration) -> String {
-    kvs_cli::format::duration((span + Duration::from_millis(500)).as_secs())
+    kvs_system::format::duration((span + Duration::from_millis(500)).as_secs())
 }

@@ -1,7 +1,7 @@
 //! Problems with what expires or is reloaded: certificates, tokens, the keys of issuers, and the configuration.
 
-use kvs_cli::format::utc;
 use kvs_core::UnixMillis;
+use kvs_system::format::utc;
 
 use super::{Code, Facts, Problem};
 use crate::auth::expiring::expires_soon;

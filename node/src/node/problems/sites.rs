@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use kvs_cli::site::report::unusual_lag;
 use kvs_client::full::{ClusterStatus, LinkStatus, SiteStatus};
 use kvs_core::engine::Twin;
+use kvs_system::format::duration;
 
 use super::{Code, Facts, Problem};
 use crate::cluster::Cluster;
@@ -34,7 +34,7 @@ fn of_cluster(status: &ClusterStatus) -> Vec<Problem> {
 fn of_site(site: &SiteStatus, links: &[LinkStatus]) -> Option<Problem> {
     let name = &site.name;
     let problem = if site.is_connected() {
-        let lag = unusual_lag(site)?;
+        let lag = duration(site.unusual_lag()? / 1_000);
         Problem::new(
             Code::SiteLagging,
             format!(

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use kvs_cli::cluster::status::is_lag_known;
 use kvs_client::full::{ClusterStatus, PeerStatus, Phase, SiteStatus, StreamState};
 use kvs_network::failure_detector;
 use kvs_network::peer::{PeerMetrics, PeerRoute, RefusalReason};
@@ -98,7 +97,7 @@ fn peers(status: &ClusterStatus, encoder: &mut MetricsEncoder<'_, '_>) -> fmt::R
         shown.map(|peer| (PeerLabels::of(peer), peer)).collect();
     let reachable = all.iter().map(|(of, peer)| (of.set(), u64::from(peer.reachable)));
     encoder.gauges("peer_reachable", "1 for a reachable peer", None, reachable)?;
-    let known = all.iter().filter(|(_, peer)| is_lag_known(peer));
+    let known = all.iter().filter(|(_, peer)| peer.is_lag_known());
     let behind = known.clone().map(|(of, peer)| (of.set(), peer.versions_behind));
     let help = "Log positions of a peer that this node has not received; an upper bound on missing versions";
     encoder.gauges("peer_versions_behind", help, None, behind)?;
