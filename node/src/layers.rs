@@ -1,12 +1,12 @@
-//! Holds the modules to their order: each one uses only those before it. Also keeps HTTP out of `operations`.
+//! Checks what the borders of crates cannot: within a crate, each module uses only those before it, and `operations` uses no HTTP.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The modules of the crate, each behind those that it may use.
-const CRATE: &str = "storage auth audit database cluster backup node operations http commands";
-/// The same for the modules of `storage`.
+// The modules of each crate, each behind those that it may use.
 const STORAGE: &str = "note store audit_log digest local clock caller erased writer records mount_check planted_conflict";
+const RUNTIME: &str = "auth audit database cluster backup node";
+const API: &str = "operations http";
 /// The crates and names by which code would depend on HTTP.
 const HTTP: &str = "http http_body http_body_util axum hyper hyper_util h2 tower tower_http reqwest utoipa \
                     StatusCode HeaderMap HeaderName HeaderValue headers query";
@@ -17,11 +17,11 @@ fn code(text: &str) -> String {
     text.lines().filter(|line| !line.trim_start().starts_with("//")).collect::<Vec<_>>().join("\n")
 }
 
-/// The modules that `code` names directly after `parent`, such as `crate::`.
-fn used(code: &str, parent: &str) -> Vec<String> {
+/// The modules that `code` names directly after `crate::`.
+fn used(code: &str) -> Vec<String> {
     let name = |text: &str| text.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect();
     let mut found = Vec::new();
-    for rest in code.split(parent).skip(1) {
+    for rest in code.split("crate::").skip(1) {
         let Some(group) = rest.strip_prefix('{') else {
             found.push(name(rest));
             continue;
@@ -62,19 +62,21 @@ fn files(path: &Path, depth: usize) -> Vec<(PathBuf, usize)> {
     }
 }
 
-/// Checks the modules in `folder`, which the file `declaration` declares and whose paths begin with `parent`.
-fn assert_order(order: &str, folder: &str, declaration: &str, parent: &str) {
+/// Checks the modules of the crate in a folder of `node/`.
+fn assert_order(order: &str, folder: &str) {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder).join("src");
+    let declaration = fs::read_to_string(folder.join("lib.rs")).unwrap();
     let modules: Vec<_> = order.split_whitespace().collect();
     let declared = declaration.lines().filter(|line| line.starts_with("pub mod "));
     assert_eq!(declared.count(), modules.len(), "every module has its place in the order");
 
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder);
     let mut wrong = Vec::new();
     for (at, module) in modules.iter().enumerate() {
         let paths = [folder.join(format!("{module}.rs")), folder.join(module)];
         for (path, depth) in paths.iter().flat_map(|path| files(path, 1)) {
-            let text = fs::read_to_string(&path).unwrap().replace(&"super::".repeat(depth), parent);
-            let names = used(&code(&text), parent).into_iter();
+            let text =
+                fs::read_to_string(&path).unwrap().replace(&"super::".repeat(depth), "crate::");
+            let names = used(&code(&text)).into_iter();
             let later = names.filter(|name| modules[at + 1..].contains(&name.as_str()));
             wrong.extend(later.map(|name| format!("{} uses {name}", path.display())));
         }
@@ -84,13 +86,14 @@ fn assert_order(order: &str, folder: &str, declaration: &str, parent: &str) {
 
 #[test]
 fn no_module_uses_a_later_one() {
-    assert_order(CRATE, "src", include_str!("lib.rs"), "crate::");
-    assert_order(STORAGE, "src/storage", include_str!("storage.rs"), "crate::storage::");
+    assert_order(STORAGE, "storage");
+    assert_order(RUNTIME, "runtime");
+    assert_order(API, "api");
 }
 
 #[test]
 fn operations_know_nothing_of_http() {
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("api/src");
     let mut wrong = Vec::new();
     for (path, _) in
         ["operations.rs", "operations"].iter().flat_map(|name| files(&source.join(name), 1))
@@ -108,5 +111,5 @@ fn operations_know_nothing_of_http() {
 fn what_a_file_uses_is_found() {
     let text =
         "use crate::a::{b, c};\n// crate::d\nuse crate::{e::{f, g}, h};\nlet _ = crate::i::j();";
-    assert_eq!(used(&code(text), "crate::"), ["a", "e", "h", "i"]);
+    assert_eq!(used(&code(text)), ["a", "e", "h", "i"]);
 }

@@ -1,30 +1,12 @@
-//! A KVS node: its store, its HTTP API and the program `kvs`.
+//! The program `kvs`: its [`commands`], and the layers of the node that they run.
 //!
-//! The modules are layers, and each uses only those above it in this table. A test in `layers.rs` checks that.
-//!
-//! | module | what it does |
-//! | --- | --- |
-//! | [`storage`] | keeps rows in RocksDB, writes versions on one thread, and reads records |
-//! | [`auth`] | finds out who a caller is, and limits its requests |
-//! | [`audit`] | keeps the tamper-evident log |
-//! | [`database`] | combines these three into the database of one node |
-//! | [`cluster`] | replicates that database to other nodes |
-//! | [`backup`] | creates and restores backups, and keeps the store of a node that starts over |
-//! | [`node`] | starts and stops all parts, and administers accounts |
-//! | [`operations`] | carries out what clients ask for: permissions, writes, copies, rollbacks, mirroring |
-//! | [`http`] | serves the API and the console |
-//! | [`commands`] | runs the commands of `kvs` |
+//! The layers are in three crates, each of which uses only those before it: [`kvs_storage`], [`kvs_runtime`] and [`kvs_api`].
 
-pub mod audit;
-pub mod auth;
-pub mod backup;
-pub mod cluster;
 pub mod commands;
-pub mod database;
-pub mod http;
-pub mod node;
-pub mod operations;
-pub mod storage;
+
+pub use kvs_api::{http, operations};
+pub use kvs_runtime::{audit, auth, backup, cluster, database, node};
+pub use kvs_storage as storage;
 
 #[cfg(test)]
 mod layers;

@@ -42,6 +42,11 @@ pub(crate) mod write;
 use std::sync::Arc;
 
 use kvs_core::{Key, Right};
+use kvs_runtime::database::{Database, ReadError};
+use kvs_runtime::node::Node;
+use kvs_storage::caller::Caller;
+use kvs_storage::records::View;
+use kvs_storage::store::StoreError;
 
 pub use self::client_address::ClientAddress;
 pub use self::cluster::NotForgotten;
@@ -50,11 +55,6 @@ use self::denial::DeniedRequest;
 pub use self::error::Error;
 pub use self::rate_limit::TooManyRequests;
 use self::session::SessionState;
-use crate::database::{Database, ReadError};
-use crate::node::Node;
-use crate::storage::caller::Caller;
-use crate::storage::records::View;
-use crate::storage::store::StoreError;
 
 /// On whose behalf an operation runs, and on which node.
 #[derive(Debug)]

@@ -10,7 +10,7 @@ use libfuzzer_sys::fuzz_target;
 use self::node::jwt::Unverified;
 
 /// Only this part of the node, which is too large to be fuzzed as a whole.
-#[path = "../../src/auth"]
+#[path = "../../runtime/src/auth"]
 mod node {
     #[expect(dead_code, reason = "jsonwebtoken is built without what verifies signatures")]
     pub(crate) mod jwt;

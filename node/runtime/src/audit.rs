@@ -18,6 +18,12 @@ use std::time::Duration;
 use kvs_config::Settings;
 use kvs_core::audit::{Event, SignedTreeHead, Subject};
 use kvs_core::{TokenId, UnixMillis, UserId};
+use kvs_storage::audit_log::archive::ArchiveError;
+use kvs_storage::audit_log::{AuditEvent, PublicKey, json, layout};
+use kvs_storage::clock::NodeClock;
+use kvs_storage::local::Identity;
+use kvs_storage::store::{Batch, Flush, Store, StoreError};
+use kvs_storage::writer::{SubmitError, Writer};
 use thiserror::Error;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
@@ -26,13 +32,6 @@ use self::active::{ActiveLog, lock};
 pub use self::peers::PeerLogMetrics;
 pub use self::retention::ArchiveUsage;
 use kvs_system::log_throttle::LogThrottle;
-
-use crate::storage::audit_log::archive::ArchiveError;
-use crate::storage::audit_log::{AuditEvent, PublicKey, json, layout};
-use crate::storage::clock::NodeClock;
-use crate::storage::local::Identity;
-use crate::storage::store::{Batch, Flush, Store, StoreError};
-use crate::storage::writer::{SubmitError, Writer};
 
 /// Interval between signed heads while there are new entries. A node could only rewrite unnoticed what it wrote since
 /// its peers last asked.

@@ -4,10 +4,10 @@
 //! The writer updates the view in memory before it acknowledges a write. So this node refuses a token as soon as the
 //! request that revokes it is answered, and other nodes as soon as they receive the revocation.
 
-pub(crate) mod expiring;
+pub mod expiring;
 mod external;
 pub mod identities;
-pub(crate) mod jwt;
+pub mod jwt;
 mod keys;
 pub mod rate_limiter;
 #[cfg(test)]
@@ -22,16 +22,16 @@ use kvs_client::ClusterFile;
 use kvs_core::account::{AccountPath, Directory, KeyId, Revoked, SigningKey, decode};
 use kvs_core::token::{Claims, Expected, Lifetimes, TokenError};
 use kvs_core::{Body, Key, TokenId, UnixMillis, Version, key};
+use kvs_storage::caller::AuthenticatedUser;
+use kvs_storage::clock::NodeClock;
+use kvs_storage::store::{Column, Read, StoreError, rows};
+use kvs_storage::writer::{CommitObserver, Outcome};
 use quick_cache::sync::Cache;
 use tokio::sync::watch;
 
 use self::expiring::ExpiringCredentials;
 pub(crate) use self::keys::ClusterKeys;
 use crate::auth::jwt::{PublicKey, Unverified};
-use crate::storage::caller::AuthenticatedUser;
-use crate::storage::clock::NodeClock;
-use crate::storage::store::{Column, Read, StoreError, rows};
-use crate::storage::writer::{CommitObserver, Outcome};
 
 /// The claim `iss` of the tokens that KVS issues.
 pub const ISSUER: &str = "kvs";
@@ -301,7 +301,7 @@ impl Authenticator {
     }
 
     /// Returns the keys of the cluster file, or `None` while the node waits for it.
-    pub(crate) fn cluster_keys(&self) -> Option<ClusterKeys> {
+    pub fn cluster_keys(&self) -> Option<ClusterKeys> {
         let cluster_keys = self.cluster_keys.get()?;
         Some(cluster_keys.read().unwrap_or_else(PoisonError::into_inner).clone())
     }
@@ -342,7 +342,7 @@ impl CommitObserver for Authenticator {
 }
 
 /// Returns the key of a token in the cache.
-pub(crate) fn hash(token: &str) -> [u8; 32] {
+pub fn hash(token: &str) -> [u8; 32] {
     *blake3::hash(token.as_bytes()).as_bytes()
 }
 
@@ -355,7 +355,7 @@ pub(crate) fn stored(store: &dyn Read, now: UnixMillis) -> Result<Vec<(Key, Vers
     while let Some((row, value)) = cursor.next()? {
         let record = rows::record_of(row)?;
         let Some(path) = AccountPath::parse(&record.key) else { continue };
-        let (_, version) = crate::storage::records::decode(row, value.to_vec())?;
+        let (_, version) = kvs_storage::records::decode(row, value.to_vec())?;
         let is_absent = version.absence(now).is_some();
         if !is_absent || matches!(path, AccountPath::Revocation(_)) {
             records.push((record.key, version));

@@ -31,6 +31,8 @@ use kvs_client::{Backup, BackupFailure, BackupProgress, BackupStatus};
 use kvs_config::{Schedule, Settings};
 use kvs_core::UnixMillis;
 use kvs_core::causes::with_causes;
+use kvs_storage::records::Source;
+use kvs_storage::store::RocksStore;
 use thiserror::Error;
 use tokio::runtime::Handle;
 
@@ -46,8 +48,6 @@ pub use restore::{
 use storage::{BackupStorage, BackupStorageError};
 
 use crate::database::Database;
-use crate::storage::records::Source;
-use crate::storage::store::RocksStore;
 
 /// Interval between checks of the schedule.
 const CHECK_EVERY: Duration = Duration::from_millis(250);

@@ -8,7 +8,7 @@ mod discovery;
 mod error;
 mod links;
 mod own_file;
-pub(crate) mod peer_api;
+pub mod peer_api;
 pub mod replication;
 mod search;
 mod secrets;

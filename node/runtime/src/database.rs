@@ -23,6 +23,12 @@ use kvs_core::audit::Subject;
 use kvs_core::engine::{Cause, StartOver};
 use kvs_core::timekeeper::Now;
 use kvs_core::{Format, Timestamp, UnixMillis};
+use kvs_storage::clock::NodeClock;
+use kvs_storage::digest::Digest;
+use kvs_storage::local::{self, Identity, LogEpochs};
+use kvs_storage::records::MetaKeys;
+use kvs_storage::store::{Flush, Store};
+use kvs_storage::writer::{AtomicResult, RecentWrites, SubmitError, Write, WriteResult, Writer};
 use kvs_system::time::Clock as _;
 use tokio::sync::watch;
 
@@ -34,12 +40,6 @@ use self::schemas::Schemas;
 use crate::audit::Audit;
 use crate::auth::Authenticator;
 use crate::database::admin::{AdminState, Departure};
-use crate::storage::clock::NodeClock;
-use crate::storage::digest::Digest;
-use crate::storage::local::{self, Identity, LogEpochs};
-use crate::storage::records::MetaKeys;
-use crate::storage::store::{Flush, Store};
-use crate::storage::writer::{AtomicResult, RecentWrites, SubmitError, Write, WriteResult, Writer};
 
 pub use self::attempts::{Attempts, Contended};
 pub use self::disk_monitor::DiskState;
@@ -157,7 +157,7 @@ impl Database {
     }
 
     /// Refuses clients' writes. What the node has must reach other members before it leaves.
-    pub(crate) fn start_leaving(&self) {
+    pub fn start_leaving(&self) {
         self.admin.depart(Departure::Leaving);
         self.writer.close_to_clients();
     }
@@ -303,7 +303,7 @@ impl Database {
         &self.tail
     }
 
-    pub(crate) fn clock(&self) -> Arc<NodeClock> {
+    pub fn clock(&self) -> Arc<NodeClock> {
         self.clock.clone()
     }
 

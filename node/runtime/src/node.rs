@@ -41,9 +41,9 @@ pub enum Unwritable {
 
 /// The requests that were denied since the node started, by what their callers lacked.
 #[derive(Debug, Default)]
-pub(crate) struct DenialCounts {
-    pub(crate) credentials: AtomicU64,
-    pub(crate) permission: AtomicU64,
+pub struct DenialCounts {
+    pub credentials: AtomicU64,
+    pub permission: AtomicU64,
 }
 
 #[derive(Debug)]
@@ -56,8 +56,8 @@ pub struct Node {
     file_faults: file_checks::FileFaults,
     pub(crate) identities: Identities,
     pub(crate) rate_limiter: RateLimiter,
-    pub(crate) denials: DenialCounts,
-    pub(crate) loaded: loaded::LoadedFiles,
+    pub denials: DenialCounts,
+    pub loaded: loaded::LoadedFiles,
     probes: problems::Probes,
 }
 
@@ -84,7 +84,7 @@ impl Node {
     }
 
     /// Handles the operator's requests on the peer port with `api`.
-    pub(crate) fn set_operator_api(&self, api: Arc<dyn PeerHandler>) {
+    pub fn set_operator_api(&self, api: Arc<dyn PeerHandler>) {
         // A second server of the same node would handle them alike.
         let _already_set = self.cluster.operator_api.set(api);
     }

@@ -9,11 +9,10 @@ use kvs_cli::{CommandResult, Failure, block_on, format};
 use kvs_client::{AuditEntry, AuditHead, AuditOptions};
 use kvs_core::audit::{SignedTreeHead, TreeHead};
 use kvs_core::{NodeId, UnixMillis};
+use kvs_runtime::audit::verify::{self, Report, VerifyOptions, WitnessedHead};
+use kvs_storage::audit_log::{bytes_of, from_hex, hex};
 use kvs_system::config::Environment;
 use serde_json::json;
-
-use crate::audit::verify::{self, Report, VerifyOptions, WitnessedHead};
-use crate::storage::audit_log::{bytes_of, from_hex, hex};
 
 /// Entries in one request.
 const PAGE: usize = 1000;

@@ -3,15 +3,14 @@
 use std::fs::File;
 use std::path::PathBuf;
 
+use kvs_api::http::server::Tls;
 use kvs_client::full::{NodeProblem, Severity};
 use kvs_config::{PeerTls, Settings};
 use kvs_network::peer::Trust;
+use kvs_runtime::node::edge::{load_invitation, with_named_files};
+use kvs_runtime::node::expiry;
+use kvs_runtime::node::problems::credentials::{of_expiry, unloadable};
 use kvs_system::time::{Clock as _, SystemClock};
-
-use crate::http::server::Tls;
-use crate::node::edge::{load_invitation, with_named_files};
-use crate::node::expiry;
-use crate::node::problems::credentials::{of_expiry, unloadable};
 
 pub(super) fn problems(settings: &Settings) -> Vec<NodeProblem> {
     let invitation = settings.edge_file.as_deref().map(load_invitation);

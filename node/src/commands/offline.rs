@@ -10,13 +10,12 @@ use kvs_config::Settings;
 use kvs_core::Timestamp;
 use kvs_core::engine::{Cause, StartOver};
 use kvs_core::timekeeper::LEAP;
+use kvs_runtime::node::problems::describe_lead;
+use kvs_storage::local;
+use kvs_storage::store::{RocksOptions, RocksStore};
 use kvs_system::config::Environment;
 use kvs_system::data_dir::DataLock;
 use kvs_system::time::{Clock as _, SystemClock};
-
-use crate::node::problems::describe_lead;
-use crate::storage::local;
-use crate::storage::store::{RocksOptions, RocksStore};
 
 /// Check the timestamps of a node whose clock was wrong.
 #[derive(Debug, Args)]

@@ -7,10 +7,9 @@ use clap::Args;
 use kvs_cli::output::{self, Table};
 use kvs_cli::{CommandResult, Failure};
 use kvs_core::Key;
+use kvs_storage::planted_conflict::{Planted, Side, plant, winner};
 use kvs_system::time::{Clock as _, SystemClock};
 use serde_json::json;
-
-use crate::storage::planted_conflict::{Planted, Side, plant, winner};
 
 /// The maximum depth of JSON values with default limits.
 const MAX_DEPTH: usize = 128;

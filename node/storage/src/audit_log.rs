@@ -13,7 +13,7 @@ pub mod layout;
 mod reader;
 mod retire;
 
-pub(crate) use self::appender::leaf_of;
+pub use self::appender::leaf_of;
 pub use self::appender::{Appender, AuditEvent, EntryContent};
 pub use self::deletion::Deletion;
 pub use self::heads::{
@@ -21,8 +21,8 @@ pub use self::heads::{
     is_signed, verify_response,
 };
 pub use self::layout::ResumePoint;
-pub(crate) use self::layout::{broken_head, json, last_head, observed_logs};
-pub(crate) use self::reader::is_broken;
+pub use self::layout::{broken_head, json, last_head, observed_logs};
+pub use self::reader::is_broken;
 pub use self::reader::{LogReader, ProofError, Sizes};
 pub use self::retire::{RetireError, retire};
 

@@ -8,8 +8,8 @@ use kvs_core::UnixMillis;
 use kvs_core::timekeeper::{Now, OtherClocks, Reading, Start, Timekeeper};
 use kvs_system::time::Clock;
 
-use crate::storage::local;
-use crate::storage::store::OwnedRow;
+use crate::local;
+use crate::store::OwnedRow;
 
 /// For so many milliseconds after the wall clock was found correct, requests read it without the lock.
 const TRUSTED_MILLIS: u64 = 100;

@@ -15,7 +15,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use kvs_core::digest::{DigestItem, DigestKey, DigestTree, Summary, TreePosition, VersionRef};
 use kvs_system::draft::{self, SHARED, Survives};
 
-use crate::storage::store::{Batch, Column, Flush, Read, Store, StoreError, delete_range, rows};
+use crate::store::{Batch, Column, Flush, Read, Store, StoreError, delete_range, rows};
 
 const FILE: &str = super::store::DIGEST_FILE;
 /// Rows added under one lock, so that a rebuild never delays the writer for long.

@@ -5,7 +5,7 @@ use kvs_core::conflict::{self, Conflict};
 use kvs_core::erasure::{self, Erasure, Erasures};
 use kvs_core::{Body, RecordId, UnixMillis, Version};
 
-use crate::storage::store::{Column, Read, StoreError, rows};
+use crate::store::{Column, Read, StoreError, rows};
 
 /// The erasures in a store.
 pub(crate) fn stored(store: &dyn Read) -> Result<Erasures, StoreError> {

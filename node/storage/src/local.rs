@@ -19,8 +19,8 @@ use uuid::Uuid;
 
 pub use self::log_floor::LogFloor;
 pub use self::reset::{reset_if_scheduled, schedule_reset_to_join};
-use crate::storage::store::rows::{self, local};
-use crate::storage::store::{Batch, Column, Flush, OpenError, OwnedRow, Read, Store, StoreError};
+use crate::store::rows::{self, local};
+use crate::store::{Batch, Column, Flush, OpenError, OwnedRow, Read, Store, StoreError};
 
 /// Values of [`local::MODE`].
 const READ_ONLY: &[u8] = b"read_only";
@@ -373,7 +373,7 @@ fn malformed(name: &[u8], why: &str) -> StoreError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::store::MemoryStore;
+    use crate::store::MemoryStore;
 
     fn start(store: &MemoryStore) -> LocalState {
         open(store, Path::new("memory"), UnixMillis(7)).unwrap()

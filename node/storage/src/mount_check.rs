@@ -14,7 +14,7 @@ use kvs_system::draft::{self, SHARED, Survives};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::storage::store::RocksStore;
+use crate::store::RocksStore;
 
 /// A data directory, and the file that says where its disk is mounted.
 #[derive(Clone, Debug)]

@@ -16,12 +16,12 @@ use kvs_system::data_dir::{DataLock, LockError};
 use thiserror::Error;
 use uuid::Uuid;
 
-use crate::storage::local::{self, LocalState};
-use crate::storage::records;
-use crate::storage::store::{
+use crate::local::{self, LocalState};
+use crate::records;
+use crate::store::{
     Column, Flush, OpenError, Read as _, RocksOptions, RocksStore, Store as _, StoreError,
 };
-use crate::storage::writer::{Applier, RevisionLimits, Write};
+use crate::writer::{Applier, RevisionLimits, Write};
 
 /// What to write to a data directory.
 #[derive(Clone, Debug)]

@@ -35,7 +35,7 @@ use kvs_core::codec::{self, LocalFields, RowHead};
 use kvs_core::session::Session;
 use kvs_core::{Absence, Body, Head, Key, Meta, RecordId, UnixMillis, Version};
 
-pub use crate::storage::store::rows::decode;
+pub use crate::store::rows::decode;
 pub use acl::AclContext;
 pub use changes::{Change, KeyFilter, LocalPosition, Operation, TimePosition, TimeRange};
 pub use changes_cursor::ChangesCursor;
@@ -56,9 +56,9 @@ pub use search::SearchPosition;
 pub use text_prefix::range_of_prefix;
 pub use withdrawn::withdrawal;
 
-use crate::storage::caller::Caller;
-use crate::storage::store::rows::{record_of, record_reusing};
-use crate::storage::store::{Column, Read, StoreError, rows};
+use crate::caller::Caller;
+use crate::store::rows::{record_of, record_reusing};
+use crate::store::{Column, Read, StoreError, rows};
 
 /// The records that a caller may read, at one instant of wall time.
 #[derive(Clone, Copy)]

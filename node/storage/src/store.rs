@@ -1,14 +1,14 @@
 //! The storage layer: columns of rows in key order, written in atomic batches.
 //!
 //! [`Store`] has two implementations, [`RocksStore`] on disk and [`MemoryStore`] for tests and simulations, and one
-//! test suite for both (`store/contract.rs`). It knows nothing about versions: [`crate::storage::writer`] writes them and
-//! [`crate::storage::records`] reads them.
+//! test suite for both (`store/contract.rs`). It knows nothing about versions: [`crate::writer`] writes them and
+//! [`crate::records`] reads them.
 
 mod batch;
 #[cfg(test)]
 mod contract;
 mod disk_space;
-#[cfg(test)]
+#[cfg(any(test, feature = "testing"))]
 mod faulty;
 mod memory;
 mod rocks;
@@ -24,12 +24,12 @@ use kvs_core::codec::DecodeError;
 use kvs_system::data_dir::LockError;
 use thiserror::Error;
 
-pub(crate) use batch::delete_range;
+pub use batch::delete_range;
 pub use batch::{Batch, Change};
 pub use disk_space::DiskSpace;
-pub(crate) use disk_space::free_space;
-#[cfg(test)]
-pub(crate) use faulty::FaultyStore;
+pub use disk_space::free_space;
+#[cfg(any(test, feature = "testing"))]
+pub use faulty::FaultyStore;
 pub use memory::{MemoryStore, Replaced};
 pub use rocks::{RocksOptions, RocksStore, VerifyPosition};
 pub use row_list::RowList;

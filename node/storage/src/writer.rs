@@ -25,11 +25,11 @@ pub use recent::{LogPart, RecentWrites};
 
 use self::pacing::{Pacer, SYNC_INTERVAL};
 use self::worker::{Request, Submission, Worker, WriteReply};
-use crate::storage::audit_log::AuditEvent;
-use crate::storage::clock::NodeClock;
-use crate::storage::digest::Digest;
-use crate::storage::local::InitialState;
-use crate::storage::store::{Batch, Flush, OwnedRow, Store, StoreError};
+use crate::audit_log::AuditEvent;
+use crate::clock::NodeClock;
+use crate::digest::Digest;
+use crate::local::InitialState;
+use crate::store::{Batch, Flush, OwnedRow, Store, StoreError};
 
 /// When a write is acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -206,7 +206,7 @@ impl Writer {
     }
 
     /// Merges versions of other nodes, and with the last of them writes rows of
-    /// [`Column::Local`](crate::storage::store::Column::Local). Blocks.
+    /// [`Column::Local`](crate::store::Column::Local). Blocks.
     pub fn merge_blocking(
         &self,
         versions: Vec<Write>,
@@ -255,12 +255,12 @@ impl Writer {
     }
 
     /// Adds events to the tamper-evident log with the next group of writes.
-    pub(crate) fn record(&self, events: Vec<AuditEvent>) -> Result<(), SubmitError> {
+    pub fn record(&self, events: Vec<AuditEvent>) -> Result<(), SubmitError> {
         self.enqueue_events(events, Flush::Later).map(drop)
     }
 
     /// Like [`Self::record`]. The receiver gets a reply once the events are as durable as a write.
-    pub(crate) fn record_durably(
+    pub fn record_durably(
         &self,
         events: Vec<AuditEvent>,
     ) -> Result<oneshot::Receiver<WriteReply>, SubmitError> {
@@ -277,7 +277,7 @@ impl Writer {
     }
 
     /// Writes rows that do not belong to versions. Blocks.
-    pub(crate) fn write_batch(&self, batch: Batch, flush: Flush) -> Result<(), SubmitError> {
+    pub fn write_batch(&self, batch: Batch, flush: Flush) -> Result<(), SubmitError> {
         Ok(self.call(|reply| Request::WriteBatch { batch, flush, reply })??)
     }
 

@@ -6,6 +6,8 @@ use std::thread::available_parallelism;
 
 use http::HeaderMap;
 use kvs_config::{Network, Settings};
+use kvs_runtime::node::Node;
+use kvs_storage::caller::Certificate;
 use tokio::sync::Semaphore;
 
 use super::request::client_address::{Transport, forwarded_for};
@@ -14,10 +16,8 @@ use super::routes::changes::streams::Streams;
 use super::routes::changes::watchers::Watchers;
 use super::routes::consul::Watches;
 use super::routes::node::metrics::Metrics;
-use crate::node::Node;
 use crate::operations::ClientAddress;
 use crate::operations::hub::login::Logins;
-use crate::storage::caller::Certificate;
 
 /// What all requests to a node share.
 #[derive(Debug)]

@@ -9,15 +9,15 @@ use kvs_core::engine::ForgetError;
 use kvs_core::json::JsonError;
 use kvs_core::session::InvalidSession;
 use kvs_core::{Absence, KeyError};
+use kvs_runtime::backup::BeginError;
+use kvs_runtime::backup::storage::BackupStorageError;
+use kvs_runtime::node::Unwritable;
+use kvs_runtime::node::accounts::AccountError;
+use kvs_runtime::node::sessions::Behind;
 use thiserror::Error;
 
 use super::request::rate_limit;
 use super::routes::consul::ConsulError;
-use crate::backup::BeginError;
-use crate::backup::storage::BackupStorageError;
-use crate::node::Unwritable;
-use crate::node::accounts::AccountError;
-use crate::node::sessions::Behind;
 use crate::operations::{Denial, Error, NotForgotten};
 
 /// Why a request fails: in its operation, or for a reason that only a route knows.

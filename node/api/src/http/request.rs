@@ -20,6 +20,9 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use http::Response;
 use http::request::Parts;
+use kvs_runtime::database::admin::Departure;
+use kvs_runtime::node::Node;
+use kvs_storage::caller::Caller;
 
 use self::checks::RoutedRequest;
 use self::exchange::Exchange;
@@ -27,12 +30,9 @@ use super::handler::condition;
 use super::handler::query::Query;
 use super::route::Target;
 use super::{Access, App, Call, HandlerResult, Problem, Route};
-use crate::database::admin::Departure;
-use crate::node::Node;
 use crate::operations::absence::{self, Doubt};
 use crate::operations::write::check_writable;
 use crate::operations::{Context, Error};
-use crate::storage::caller::Caller;
 
 /// The API as a Tower service, to put layers around it. Routes are found by [`respond`] and not by axum's
 /// router, which does not support `/kv/{key}` with several segments beside `/kv/{prefix}/_ls`.

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_config::Settings;
+use kvs_runtime::node::Node;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -24,8 +25,6 @@ use crate::http::{App, OperatorApi};
 use kvs_system::listener::{BindError, accept_until, bound, listen, prepare};
 use kvs_system::log_throttle::LogThrottle;
 use kvs_system::open_files::OpenFiles;
-
-use crate::node::Node;
 
 /// A server that is bound to its port. [`Self::serve`] starts it.
 #[derive(Debug)]

@@ -6,12 +6,12 @@ use axum::Router;
 use axum::body::Body;
 use http::Request;
 use http_body_util::BodyExt as _;
+use kvs_runtime::node::running::Running;
+use kvs_storage::store::FaultyStore;
 use tempfile::TempDir;
 use tower::ServiceExt as _;
 
 use super::*;
-use crate::node::running::Running;
-use crate::storage::store::FaultyStore;
 
 const DEADLINE: std::time::Duration = std::time::Duration::from_secs(30);
 

@@ -11,12 +11,12 @@
 use kvs_core::consul::KeyPath;
 use kvs_core::{Key, Kind, Prefix, Right};
 use kvs_edge::is_within;
+use kvs_runtime::node::Node;
+use kvs_runtime::node::edge::NotCopied;
+use kvs_storage::caller::Caller;
+use kvs_storage::records::range_of_prefix;
 
 use super::{Context, Error, scopes};
-use crate::node::Node;
-use crate::node::edge::NotCopied;
-use crate::storage::caller::Caller;
-use crate::storage::records::range_of_prefix;
 
 /// Why the hub may have what a read does not find. It is taken before the read, during which the copy may end.
 #[derive(Default)]

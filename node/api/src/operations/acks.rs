@@ -3,10 +3,10 @@
 use std::num::NonZeroU8;
 
 use kvs_core::{Key, RequiredAcks};
+use kvs_runtime::cluster::replication::Copies;
+use kvs_runtime::node::Node;
 
 use super::{Context, Error};
-use crate::cluster::replication::Copies;
-use crate::node::Node;
 
 /// What a request asks for. It takes precedence over the metadata of its keys.
 #[derive(Clone, Copy, Debug, Default)]

@@ -7,16 +7,16 @@ use kvs_core::engine::{ForgetError, Input, Phase, ReplicationStatus, UpgradeErro
 use kvs_core::failure_detector::Liveness;
 use kvs_core::members::Member;
 use kvs_core::{Body, Command, ContentType, Format, NodeId, Value};
+use kvs_runtime::cluster::replication::stored_members;
+use kvs_runtime::cluster::{Cluster, phase_name};
+use kvs_runtime::database::Database;
+use kvs_runtime::node::Node;
+use kvs_storage::writer::Write;
 use thiserror::Error;
 use uuid::Uuid;
 
 use super::Error;
 use super::values::new_version_id;
-use crate::cluster::replication::stored_members;
-use crate::cluster::{Cluster, phase_name};
-use crate::database::Database;
-use crate::node::Node;
-use crate::storage::writer::Write;
 
 /// Why a member is not removed from the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]

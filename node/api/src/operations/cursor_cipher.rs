@@ -6,9 +6,9 @@
 
 use kvs_core::Format;
 use kvs_core::cursor_key::CursorKey;
+use kvs_storage::records::{BadCursor, Cursor};
 
 use super::Context;
-use crate::storage::records::{BadCursor, Cursor};
 
 /// Writes and reads the cursors of one caller.
 #[derive(Debug)]

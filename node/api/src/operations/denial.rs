@@ -10,11 +10,11 @@ use kvs_core::audit::{Event, Subject};
 use kvs_core::metadata::Permission;
 use kvs_core::token::TokenError;
 use kvs_core::{Key, KeyError, RecordId, Right};
+use kvs_runtime::node::Node;
+use kvs_storage::audit_log::AuditEvent;
 use thiserror::Error;
 
 use super::{ClientAddress, Context, Error};
-use crate::node::Node;
-use crate::storage::audit_log::AuditEvent;
 
 /// Why a caller may not do something.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]

@@ -1,4 +1,4 @@
-//! Deployments: atomic writes below a prefix, together with [records](crate::storage::records::deployments) of them.
+//! Deployments: atomic writes below a prefix, together with [records](kvs_storage::records::deployments) of them.
 //!
 //! [`deploy`] checks a request, and [`plan`] turns it into changes, with [`revert`] for an undo or a restore. [`list`]
 //! reads the records, [`state`] changes them, and [`delivery`] reports who has confirmed a deployment.
@@ -15,14 +15,14 @@ use kvs_client::{Deployment, Stored, Value as ClientValue};
 use kvs_core::{
     Body, Command, Condition, ContentType, Expiry, Key, Prefix, RecordId, Right, UserId, Version,
 };
+use kvs_storage::records::View;
+use kvs_storage::records::deployments::StoredEntry;
+use kvs_storage::writer::Write;
 use serde::Serialize;
 
 use super::key_access::{self, WriteNeeds};
 use super::values::{self, new_version_id};
 use super::{Context, Error, history, scopes};
-use crate::storage::records::View;
-use crate::storage::records::deployments::StoredEntry;
-use crate::storage::writer::Write;
 
 const MAX_ID_BYTES: usize = 64;
 

@@ -3,12 +3,12 @@
 use kvs_client::Erased;
 use kvs_core::erasure::{self, Erasure};
 use kvs_core::{Absence, Command, Condition, Expiry, Key, Right, VersionId};
+use kvs_storage::records::ErasurePlan;
 
 use super::rollback::unreached_members;
 use super::values::new_version_id;
 use super::write::{Change, Checked, Intent, commit, submit};
 use super::{Context, Error, denial, scopes};
-use crate::storage::records::ErasurePlan;
 
 /// An erasure destroys evidence and the means to undo, so the rights of a writer are not enough. The third is the right
 /// that ends a retention period.

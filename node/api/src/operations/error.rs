@@ -5,18 +5,18 @@ use kvs_core::engine::UpgradeError;
 use kvs_core::json::{JsonError, PatchError};
 use kvs_core::value::BadContentType;
 use kvs_core::{Absence, KeyError, VersionId};
+use kvs_runtime::cluster::{LeaveSiteError, RejoinSiteError};
+use kvs_runtime::database::admin::Departure;
+use kvs_runtime::database::{Contended, ReadError};
+use kvs_runtime::node::Unwritable;
+use kvs_runtime::node::accounts::AccountError;
+use kvs_runtime::node::edge::{NotCopied, OwnedElsewhere};
+use kvs_storage::records::BadCursor;
+use kvs_storage::store::StoreError;
+use kvs_storage::writer::{SubmitError, WriteError};
 use thiserror::Error;
 
 use super::{Denial, NotForgotten, TooManyRequests};
-use crate::cluster::{LeaveSiteError, RejoinSiteError};
-use crate::database::admin::Departure;
-use crate::database::{Contended, ReadError};
-use crate::node::Unwritable;
-use crate::node::accounts::AccountError;
-use crate::node::edge::{NotCopied, OwnedElsewhere};
-use crate::storage::records::BadCursor;
-use crate::storage::store::StoreError;
-use crate::storage::writer::{SubmitError, WriteError};
 
 /// Why an operation fails. `Display` is the text that clients receive.
 #[derive(Debug, Error)]

@@ -6,10 +6,10 @@ use kvs_client::Explanation;
 use kvs_core::access::Action;
 use kvs_core::account::{Name, Rights};
 use kvs_core::{Key, Right};
+use kvs_runtime::node::accounts::find_user;
+use kvs_storage::caller::{AuthenticatedUser, Caller};
 
 use super::{Context, Denial, Error, key_access, scopes};
-use crate::node::accounts::find_user;
-use crate::storage::caller::{AuthenticatedUser, Caller};
 
 pub(crate) async fn explain(
     context: &Context,

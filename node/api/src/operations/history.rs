@@ -6,13 +6,13 @@ use kvs_core::{
     Absence, Condition, Format, Key, RecordId, Right, UnixMillis, UserId, Version, VersionId,
     consul,
 };
+use kvs_runtime::database::Database;
+use kvs_storage::caller::Caller;
+use kvs_storage::records::{Moment, View};
+use kvs_storage::writer::Receipt;
 
 use super::write::{Change, Intent, Purpose, commit};
 use super::{Context, Error, denial};
-use crate::database::Database;
-use crate::storage::caller::Caller;
-use crate::storage::records::{Moment, View};
-use crate::storage::writer::Receipt;
 
 /// A retained version of a key, which may be a tombstone.
 pub(crate) async fn revision(

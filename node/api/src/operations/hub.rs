@@ -13,9 +13,10 @@ pub(crate) mod report;
 mod terms;
 pub(crate) mod update;
 
+use kvs_runtime::database::edges::EdgeRecord;
+
 pub(crate) use self::access::InvitedCaller;
 use super::{Context, Error};
-use crate::database::edges::EdgeRecord;
 
 pub(crate) async fn save(context: &Context, records: &[EdgeRecord]) -> Result<(), Error> {
     if records.is_empty() {

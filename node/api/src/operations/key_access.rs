@@ -6,10 +6,10 @@ use std::time::Duration;
 use kvs_core::access::{AccessDecision, Action, Reason, Resource};
 use kvs_core::decide::PermissionGuard;
 use kvs_core::{Absence, Head, Key, Meta, Right, UnixMillis, UserId, Version};
+use kvs_storage::records::AclContext;
 use smallvec::SmallVec;
 
 use super::{Context, Denial, Error, denial, scopes};
-use crate::storage::records::AclContext;
 
 /// What a write needs besides permission to write.
 #[derive(Clone, Copy, Debug)]

@@ -9,14 +9,14 @@ use kvs_core::account::{AccountPath, may_change};
 use kvs_core::store_merge::provenance::Provenance;
 use kvs_core::store_merge::{MergeBatch, MergeStep};
 use kvs_core::{Kind, RecordId, ScopeSet, UnixMillis};
+use kvs_runtime::cluster::has_recent_proof;
+use kvs_runtime::node::Node;
+use kvs_storage::writer::Write;
 
 use self::plan::{Offered, Planned, Planner};
 use super::values::new_version_id;
 use super::write::{check_writable, is_written};
 use super::{Context, Denial, Error};
-use crate::cluster::has_recent_proof;
-use crate::node::Node;
-use crate::storage::writer::Write;
 
 /// How far this node may be behind the other members. A value that it lacks could be replaced by an older one.
 const MAX_LAG: Duration = Duration::from_secs(30);

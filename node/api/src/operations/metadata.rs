@@ -4,13 +4,13 @@ use kvs_core::decide::{Condition, Expiry};
 use kvs_core::fields::{self, Edited, Field};
 use kvs_core::store_merge::access::reveals;
 use kvs_core::{Absence, Body, Command, Format, Key, Meta, RecordId, UserId, Version};
+use kvs_storage::caller::Caller;
+use kvs_storage::records::View;
+use kvs_storage::store::StoreError;
 
 use super::values::new_version_id;
 use super::write::{Checked, repeat};
 use super::{Context, Error, denial, key_access};
-use crate::storage::caller::Caller;
-use crate::storage::records::View;
-use crate::storage::store::StoreError;
 
 /// The metadata of a key as a caller may see it.
 pub(crate) struct KeyMetadata {

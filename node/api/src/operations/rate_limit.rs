@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use kvs_core::rate_limit::{RateLimit, RateLimitExceeded, RateLimitStatus};
+use kvs_runtime::auth::rate_limiter::{RateLimitKey, RequestKind};
+use kvs_runtime::node::Node;
+use kvs_storage::caller::Caller;
 use thiserror::Error;
 
 use super::{ClientAddress, Context, Error};
-use crate::auth::rate_limiter::{RateLimitKey, RequestKind};
-use crate::node::Node;
-use crate::storage::caller::Caller;
 
 /// A caller has exceeded a rate limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]

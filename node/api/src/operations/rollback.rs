@@ -7,15 +7,15 @@ mod step;
 
 use kvs_client::{RollbackAction, RollbackItem, RollbackPage};
 use kvs_core::{Kind, Prefix, Right, Timestamp, UnixMillis};
+use kvs_runtime::backup::BackupName;
+use kvs_storage::local;
+use kvs_storage::records::{Comparison, Moment, RecordPosition, Source};
 
 use self::step::Step;
 use super::acks::{AckParameters, Acks};
 use super::cursor_cipher::CursorCipher;
 use super::write::{check_writable, submit};
 use super::{Context, Error, history, scopes};
-use crate::backup::BackupName;
-use crate::storage::local;
-use crate::storage::records::{Comparison, Moment, RecordPosition, Source};
 
 /// One page of a rollback, which returns either to a `moment` or to a `backup`.
 pub(crate) struct RollbackRequest {

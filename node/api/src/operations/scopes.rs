@@ -2,11 +2,11 @@
 
 use kvs_core::access::AccessSettings;
 use kvs_core::{Key, Prefix, Right};
+use kvs_runtime::auth::expiring::Use;
+use kvs_runtime::node::Node;
+use kvs_storage::caller::Caller;
 
 use super::Denial;
-use crate::auth::expiring::Use;
-use crate::node::Node;
-use crate::storage::caller::Caller;
 
 /// The settings that authorization depends on, on a node with authentication.
 pub(crate) fn access_settings(node: &Node) -> AccessSettings {

@@ -4,10 +4,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use kvs_core::session::{ClientSession, Session};
 use kvs_core::{Command, Version};
+use kvs_runtime::node::Node;
+use kvs_storage::writer::Write;
 
 use super::Error;
-use crate::node::Node;
-use crate::storage::writer::Write;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SessionState(Arc<Mutex<State>>);

@@ -9,6 +9,9 @@ use kvs_core::{
     Body, Command, Condition, ContentType, Kind, NodeId, Origin, Prefix, RecordId, Timestamp,
     UnixMillis, Value, Version,
 };
+use kvs_runtime::node::running::Running;
+use kvs_storage::records::RecordPosition;
+use kvs_storage::writer::Write;
 use kvs_system::time::SystemClock;
 use uuid::Uuid;
 
@@ -17,9 +20,6 @@ use super::rollback::RollbackRequest;
 use super::transfer::{Transfer, TransferKind};
 use super::write::{Change, Intent, commit};
 use super::*;
-use crate::node::running::Running;
-use crate::storage::records::RecordPosition;
-use crate::storage::writer::Write;
 
 #[derive(Clone, Copy, Debug)]
 enum Overwrite {

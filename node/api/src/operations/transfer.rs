@@ -15,6 +15,8 @@ use std::time::Duration;
 use kvs_client::{TransferRequest, Transferred};
 use kvs_core::rate_limit::RateLimitStatus;
 use kvs_core::{Key, Kind, Prefix, Right};
+use kvs_storage::records::{BadCursor, Page, View};
+use kvs_storage::store::StoreError;
 
 use self::progress::{Progress, Stage};
 use super::absence::Doubt;
@@ -22,8 +24,6 @@ use super::acks::AckParameters;
 use super::cursor_cipher::CursorCipher;
 use super::write::check_writable;
 use super::{Context, Error, scopes};
-use crate::storage::records::{BadCursor, Page, View};
-use crate::storage::store::StoreError;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum TransferKind {

@@ -4,10 +4,10 @@ use bytes::Bytes;
 use kvs_config::Settings;
 use kvs_core::value::{ContentType, Value};
 use kvs_core::{Absence, Key, Version, VersionId, json};
+use kvs_runtime::database::ReadError;
 use uuid::Uuid;
 
 use super::{Context, Error, denial};
-use crate::database::ReadError;
 
 /// Bodies up to this size are processed on the async worker, which is faster than handing them to another
 /// thread. Larger ones would delay other requests.

@@ -13,6 +13,7 @@ mod prepare;
 
 use bytes::Bytes;
 use kvs_core::{Body, Condition, Expiry, Key, Right, UserId, VersionId, consul};
+use kvs_runtime::node::Node;
 
 pub(crate) use self::atomic::Atomic;
 pub(crate) use self::commit::{commit, commit_all, submit, submit_after};
@@ -20,7 +21,6 @@ pub(super) use self::commit::{is_written, repeat};
 pub(crate) use self::prepare::{Checked, prepare};
 use super::values::new_version_id;
 use super::{Context, Error, scopes};
-use crate::node::Node;
 
 /// What a caller wants to do with the value of a key.
 pub(crate) struct Intent {

@@ -1,7 +1,7 @@
 //! When a node gives up its store, and becomes a member again as an empty node.
 //!
 //! The engine only decides that, and stops. At its next start, when no client writes any more, the node keeps the store
-//! as a backup and then empties it: `node/src/storage/local/start_over.rs`.
+//! as a backup and then empties it: `node/storage/src/local/start_over.rs`.
 //!
 //! Law, tested by the simulation: a store that clients have written to never gives way to one that was founded apart,
 //! unless a person asks for it.

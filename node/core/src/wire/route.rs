@@ -6,11 +6,11 @@
 //! | --- | --- |
 //! | `Hello`, `Join`, `Begin`, `Seen`, `Proofs`, `Compare`, `Push`, `Fetch`, `FetchAll`, `Scan`, `ConfirmSync` | [`PeerRequest`](super::PeerRequest), [`PeerResponse`](super::PeerResponse) |
 //! | `Stream` | [`StreamRequest`](super::StreamRequest), [`Frame`](super::Frame), [`Forwarded`](super::Forwarded) |
-//! | `ConfirmWrites` | `node/src/cluster/replication/acks/request.rs` |
+//! | `ConfirmWrites` | `node/runtime/src/cluster/replication/acks/request.rs` |
 //! | `Leave` | no request; the response is JSON, `true` once the node has left |
 //! | `Rejoin` | JSON of [`StartOver`](crate::engine::StartOver), or nothing to ask whether the node has this route |
 //! | `Members` | JSON of [`NodeInfo`](crate::failure_detector::NodeInfo) |
-//! | `Audit` | JSON: `node/src/storage/audit_log/heads.rs` |
+//! | `Audit` | JSON: `node/storage/src/audit_log/heads.rs` |
 //! | `Status` | JSON of `ClusterStatus` in the client crate |
 //! | `OperatorCommand`, `Relay` | JSON: `crates/client/src/types/operator.rs` |
 //! | `ClusterFile` | the text of the file |

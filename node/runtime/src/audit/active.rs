@@ -8,6 +8,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use kvs_config::Settings;
 use kvs_core::NodeId;
 use kvs_core::audit::{SignedTreeHead, Tampered, TreeHead};
+use kvs_storage::audit_log::archive::{ArchiveError, AuditArchives, Part};
+use kvs_storage::audit_log::layout::{self, ResumePoint};
+use kvs_storage::audit_log::{
+    Deletion, NodeKey, ObservedLog, is_broken, json, last_head, observed_logs,
+};
+use kvs_storage::clock::NodeClock;
+use kvs_storage::local::Identity;
+use kvs_storage::store::{Batch, Column, Flush, Read, Store, StoreError, delete_range};
+use kvs_storage::writer::{SubmitError, Writer};
 use kvs_system::time::Clock as _;
 use uuid::Uuid;
 
@@ -15,15 +24,6 @@ use super::AuditError;
 use super::limits::{DenialLimit, LoginFailures, TokenUses};
 use super::peers::{SentSizes, SilentPeers};
 use super::retention::Retention;
-use crate::storage::audit_log::archive::{ArchiveError, AuditArchives, Part};
-use crate::storage::audit_log::layout::{self, ResumePoint};
-use crate::storage::audit_log::{
-    Deletion, NodeKey, ObservedLog, is_broken, json, last_head, observed_logs,
-};
-use crate::storage::clock::NodeClock;
-use crate::storage::local::Identity;
-use crate::storage::store::{Batch, Column, Flush, Read, Store, StoreError, delete_range};
-use crate::storage::writer::{SubmitError, Writer};
 
 /// Attempts to archive that are skipped after a failed one. There is one attempt a second, and each reads and writes a
 /// whole archive.

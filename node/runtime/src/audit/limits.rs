@@ -5,8 +5,7 @@ use std::net::{IpAddr, Ipv6Addr};
 
 use kvs_core::audit::{Event, Subject};
 use kvs_core::{TokenId, UnixMillis, UserId};
-
-use crate::storage::audit_log::AuditEvent;
+use kvs_storage::audit_log::AuditEvent;
 
 const SECOND: u64 = 1_000;
 const MINUTE: u64 = 60 * SECOND;

@@ -1,15 +1,15 @@
-//! What a node knows about the logs of its peers, see [`audit_log`](crate::storage::audit_log).
+//! What a node knows about the logs of its peers, see [`audit_log`](kvs_storage::audit_log).
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use kvs_core::{NodeId, UnixMillis};
+use kvs_storage::audit_log::{
+    HeadRequest, HeadResponse, LogReader, ObservedLog, ProofError, json, layout,
+};
+use kvs_storage::store::Flush;
 
 use super::active::lock;
 use super::{Audit, AuditError};
-use crate::storage::audit_log::{
-    HeadRequest, HeadResponse, LogReader, ObservedLog, ProofError, json, layout,
-};
-use crate::storage::store::Flush;
 
 /// Failed requests in a row after which a peer that is otherwise reachable counts as silent. One or two can fail
 /// because a connection breaks or the peer restarts.

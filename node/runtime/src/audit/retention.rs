@@ -12,12 +12,12 @@ use kvs_config::Settings;
 use kvs_core::UnixMillis;
 use kvs_core::audit::TreeHead;
 use kvs_core::timekeeper::Now;
+use kvs_storage::audit_log::archive::{Archive, AuditArchives};
+use kvs_storage::audit_log::{Deletion, LogReader, is_signed, json, layout};
+use kvs_storage::store::{Batch, Column, DiskSpace, Flush, delete_range};
 
 use super::AuditError;
 use super::active::{ActiveLog, lock};
-use crate::storage::audit_log::archive::{Archive, AuditArchives};
-use crate::storage::audit_log::{Deletion, LogReader, is_signed, json, layout};
-use crate::storage::store::{Batch, Column, DiskSpace, Flush, delete_range};
 
 /// How often archives are checked while no new one is written.
 const CHECK_EVERY: Duration = Duration::from_mins(1);

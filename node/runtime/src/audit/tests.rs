@@ -14,6 +14,14 @@ use kvs_core::audit::{Entry, Event, KeyHasher, Outcome, SignedTreeHead, Subject}
 use kvs_core::engine::{Cause, StartOver};
 use kvs_core::scope::Right;
 use kvs_core::{Body, Command, ContentType, Key, Meta, NodeId, RecordId, UserId, Value, VersionId};
+use kvs_storage::audit_log::{
+    Appender, EntryContent, LogReader, NodeKey, ProofError, ResumePoint, Sizes, is_signed,
+    last_head, layout,
+};
+use kvs_storage::caller::Caller;
+use kvs_storage::local;
+use kvs_storage::store::{Batch, Column, Flush, Read as _, RocksOptions, RocksStore, Store as _};
+use kvs_storage::writer::Write;
 use kvs_system::time::ManualClock;
 use tempfile::TempDir;
 use uuid::Uuid;
@@ -22,16 +30,6 @@ use super::verify::{self, Report, VerifyError, VerifyOptions};
 use super::*;
 use crate::node::Node;
 use crate::node::running::Running;
-use crate::storage::audit_log::{
-    Appender, EntryContent, LogReader, NodeKey, ProofError, ResumePoint, Sizes, is_signed,
-    last_head, layout,
-};
-use crate::storage::caller::Caller;
-use crate::storage::local;
-use crate::storage::store::{
-    Batch, Column, Flush, Read as _, RocksOptions, RocksStore, Store as _,
-};
-use crate::storage::writer::Write;
 
 const NOW: u64 = 1_700_000_000_000;
 const SEGMENT: u32 = 256;
@@ -279,7 +277,7 @@ async fn a_node_with_a_full_disk_can_get_a_new_identity() {
 
 #[tokio::test]
 async fn an_entry_whose_group_failed_is_not_in_the_log() {
-    let store = crate::storage::store::MemoryStore::default();
+    let store = kvs_storage::store::MemoryStore::default();
     let mut appender = Appender::open(&store).unwrap();
     let (event, subject) = (Event::Started, Subject::Node);
     let content = EntryContent { event, subject, key: None, outcome: Outcome::Done };

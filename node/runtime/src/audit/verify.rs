@@ -6,15 +6,15 @@ use std::path::Path;
 
 use kvs_core::NodeId;
 use kvs_core::audit::{Hash, SignedTreeHead, TreeHead, VerifiedLog, Verifier};
-
-pub use self::error::VerifyError;
-use crate::storage::audit_log::archive::{Archive, AuditArchives, Header, SignedHeadWithKey};
-use crate::storage::audit_log::layout::{self, ResumePoint, TILE_LEVEL};
-use crate::storage::audit_log::{
+use kvs_storage::audit_log::archive::{Archive, AuditArchives, Header, SignedHeadWithKey};
+use kvs_storage::audit_log::layout::{self, ResumePoint, TILE_LEVEL};
+use kvs_storage::audit_log::{
     Deletion, PublicKey, broken_head, is_signed, last_head, leaf_of, observed_logs,
 };
-use crate::storage::local;
-use crate::storage::store::{Column, Read as _, RocksOptions, RocksStore};
+use kvs_storage::local;
+use kvs_storage::store::{Column, Read as _, RocksOptions, RocksStore};
+
+pub use self::error::VerifyError;
 
 /// Describes an intact log.
 #[derive(Clone, Debug, PartialEq, Eq)]

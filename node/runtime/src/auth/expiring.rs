@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use kvs_core::token::{Claims, UnixSeconds};
 use kvs_core::{TokenId, UnixMillis, UserId};
+use kvs_storage::caller::AuthenticatedUser;
 
 use super::Authenticator;
-use crate::storage::caller::AuthenticatedUser;
 
 /// An expiry is announced in the last eighth of a lifetime. Automatic renewals come earlier: those of cert-manager and
 /// Certbot when a third is left, and those of the kubelet at a fifth.
@@ -29,7 +29,7 @@ pub(crate) fn expires_soon(start: UnixMillis, end: UnixMillis, now: UnixMillis) 
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Use {
+pub enum Use {
     Request,
     OpenStream,
 }
@@ -55,7 +55,7 @@ impl ExpiringCredentials {
 }
 
 impl Authenticator {
-    pub(crate) fn note_use(&self, user: &AuthenticatedUser, how: Use, now: UnixMillis) {
+    pub fn note_use(&self, user: &AuthenticatedUser, how: Use, now: UnixMillis) {
         let Claims { iat, exp, sub, jti, .. } = user.claims;
         let (start, end) = (iat.millis(), exp.millis());
         if end.since(start) < MIN_LIFETIME || !expires_soon(start, end, now) {

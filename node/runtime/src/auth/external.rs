@@ -6,10 +6,10 @@ use std::sync::Arc;
 use kvs_core::account::{Directory, KeyId, Rights};
 use kvs_core::token::{Claims, TokenError, UnixSeconds};
 use kvs_core::{TokenId, UnixMillis};
+use kvs_storage::caller::{AuthenticatedUser, ExternalIdentity};
 use uuid::Uuid;
 
 use super::{AuthError, Authenticator, CachedToken};
-use crate::storage::caller::{AuthenticatedUser, ExternalIdentity};
 
 impl Authenticator {
     /// Returns the user that verified credentials belong to. The result is cached under `hash` up to `until`.
@@ -46,40 +46,42 @@ impl Authenticator {
         now: UnixMillis,
     ) -> Result<AuthenticatedUser, TokenError> {
         external.period.check(now, self.drift)?;
-        let rights = external.rights(&self.directory(), now)?;
-        let claims = external.claims(&rights, now);
+        let rights = rights_of(&external, &self.directory(), now)?;
+        let claims = claims_of(&external, &rights, now);
         let name = external.user.clone();
         let user = AuthenticatedUser::new(name, rights, KeyId::none(), claims);
         Ok(AuthenticatedUser { external: Some(external), ..user })
     }
 }
 
-impl ExternalIdentity {
-    fn rights(&self, directory: &Directory, now: UnixMillis) -> Result<Rights, TokenError> {
-        let user = directory.user(&self.user, now).filter(|user| !user.disabled);
-        let user = user.ok_or_else(|| TokenError::Unmapped(self.user.to_string()))?;
-        let named = self.groups.iter().filter_map(|name| directory.group(name));
-        let mut groups: Vec<_> = directory.groups_of(user.id).map(|group| group.id).collect();
-        let mut scopes = directory.scopes_of(user);
-        for group in named {
-            if !groups.contains(&group.id) {
-                groups.push(group.id);
-                scopes = scopes.union(&group.scopes);
-            }
+fn rights_of(
+    external: &ExternalIdentity,
+    directory: &Directory,
+    now: UnixMillis,
+) -> Result<Rights, TokenError> {
+    let user = directory.user(&external.user, now).filter(|user| !user.disabled);
+    let user = user.ok_or_else(|| TokenError::Unmapped(external.user.to_string()))?;
+    let named = external.groups.iter().filter_map(|name| directory.group(name));
+    let mut groups: Vec<_> = directory.groups_of(user.id).map(|group| group.id).collect();
+    let mut scopes = directory.scopes_of(user);
+    for group in named {
+        if !groups.contains(&group.id) {
+            groups.push(group.id);
+            scopes = scopes.union(&group.scopes);
         }
-        Ok(Rights { user: user.id, groups, scopes })
     }
+    Ok(Rights { user: user.id, groups, scopes })
+}
 
-    /// Returns the claims of a KVS token with the same rights and lifetime.
-    fn claims(&self, rights: &Rights, now: UnixMillis) -> Claims {
-        Claims {
-            iss: self.by.clone(),
-            aud: String::new(),
-            sub: rights.user,
-            scopes: rights.scopes.clone(),
-            iat: self.period.start.unwrap_or(UnixSeconds::of(now)),
-            exp: self.period.end,
-            jti: TokenId::new(Uuid::nil()),
-        }
+/// Returns the claims of a KVS token with the same rights and lifetime.
+fn claims_of(external: &ExternalIdentity, rights: &Rights, now: UnixMillis) -> Claims {
+    Claims {
+        iss: external.by.clone(),
+        aud: String::new(),
+        sub: rights.user,
+        scopes: rights.scopes.clone(),
+        iat: external.period.start.unwrap_or(UnixSeconds::of(now)),
+        exp: external.period.end,
+        jti: TokenId::new(Uuid::nil()),
     }
 }

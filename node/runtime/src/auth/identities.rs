@@ -23,6 +23,7 @@ use kvs_client::{SignInCode, SignInIssuer};
 use kvs_config::{OidcIssuer, Settings};
 use kvs_core::UnixMillis;
 use kvs_core::token::TokenError;
+use kvs_storage::caller::ExternalIdentity;
 use thiserror::Error;
 
 pub use self::fetch::FetchError;
@@ -33,7 +34,6 @@ use self::issuer::Issuer;
 use self::sign_in::SignIn;
 use crate::auth::AuthError;
 use crate::auth::jwt::Unverified;
-use crate::storage::caller::ExternalIdentity;
 
 /// How long a token is accepted before its signature is checked again. An issuer may have revoked the key.
 const CHECK_SIGNATURE_EVERY: Duration = Duration::from_mins(10);

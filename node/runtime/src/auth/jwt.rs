@@ -63,7 +63,7 @@ struct Lifetime {
 }
 
 /// A token whose signature was not verified.
-pub(crate) struct Unverified<'a> {
+pub struct Unverified<'a> {
     /// Header and claims as they were sent.
     signed: &'a str,
     signature: &'a str,
@@ -73,7 +73,7 @@ pub(crate) struct Unverified<'a> {
 
 impl<'a> Unverified<'a> {
     /// Parses a token.
-    pub(crate) fn parse(text: &'a str) -> Result<Self, TokenError> {
+    pub fn parse(text: &'a str) -> Result<Self, TokenError> {
         if text.len() > MAX_TOKEN {
             return Err(TokenError::Malformed("it is longer than 16 KiB"));
         }
@@ -91,12 +91,12 @@ impl<'a> Unverified<'a> {
     }
 
     /// The issuer that the token names.
-    pub(crate) fn issuer(&self) -> Result<String, TokenError> {
+    pub fn issuer(&self) -> Result<String, TokenError> {
         read(&self.claims).map(|Issuer { iss }| iss)
     }
 
     /// The cluster that a token of KVS names. Only to ignore the tokens of other clusters, and never to accept one.
-    pub(crate) fn cluster(&self) -> Option<String> {
+    pub fn cluster(&self) -> Option<String> {
         read(&self.claims).ok().map(|Audience { aud }| aud)
     }
 

@@ -17,9 +17,10 @@ const SEALED_LEN: usize = NONCE_LEN + 32 + MAX_TAG_LEN;
 
 /// The keys of the cluster file that concern tokens.
 #[derive(Clone)]
-pub(crate) struct ClusterKeys {
+#[expect(missing_debug_implementations, reason = "it holds secrets")]
+pub struct ClusterKeys {
     /// The audience of tokens.
-    pub(crate) cluster: Uuid,
+    pub cluster: Uuid,
     first: (String, [u8; 32]),
     /// Secrets that seal private keys: the current one and, during a rotation, others.
     secrets: Vec<[u8; 32]>,

@@ -1,6 +1,7 @@
+use kvs_storage::store::MemoryStore;
+
 use super::keys::ClusterKeys;
 use super::*;
-use crate::storage::store::MemoryStore;
 use kvs_core::timekeeper::Start;
 use kvs_core::token::{TokenError, UnixSeconds};
 use kvs_core::{ScopeSet, TokenId, UserId};

@@ -6,15 +6,15 @@ use std::path::{Path, PathBuf};
 
 use kvs_config::Settings;
 use kvs_core::UnixMillis;
+use kvs_storage::digest;
+use kvs_storage::local;
+use kvs_storage::store::{Column, OpenError, RocksStore, Store as _, StoreError};
 use thiserror::Error;
 use tokio_util::sync::CancellationToken;
 
 use super::archive::{self, Packed, Progress};
 use super::storage::{BackupStorage, BackupStorageError, Folder};
 use super::{BackupName, CatalogError, Manifest, catalog, manifest};
-use crate::storage::digest;
-use crate::storage::local;
-use crate::storage::store::{Column, OpenError, RocksStore, Store as _, StoreError};
 
 /// A folder in the data directory for the copy of the store while it is packed.
 const COPY: &str = "backup.tmp";

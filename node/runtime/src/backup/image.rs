@@ -15,13 +15,13 @@ use std::path::{Path, PathBuf};
 use kvs_config::Settings;
 use kvs_core::UnixMillis;
 use kvs_edge::invitation::Invitation;
+use kvs_storage::store::{RocksStore, Store, StoreError};
 use thiserror::Error;
 
 pub use self::birthplace::is_noted_as_copy;
 pub use self::place::Place;
 pub use self::renewal::ROOT_TOKEN_DUE;
 pub use self::verdict::{Ties, Verdict};
-use crate::storage::store::{RocksStore, Store, StoreError};
 
 /// For the log and for `kvs edge join`.
 pub const RENEWED: &str = "this store was a copy, as from a disk image, and is now a store of its own: it keeps its \

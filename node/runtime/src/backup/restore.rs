@@ -8,6 +8,12 @@ use kvs_client::ClusterFile;
 use kvs_client::cluster_file::FileError;
 use kvs_core::members::{Member, MemberState};
 use kvs_core::{Body, Command, ContentType, NodeId, UnixMillis, Value, VersionId};
+use kvs_storage::audit_log::archive::AuditArchives;
+use kvs_storage::audit_log::{self, RetireError};
+use kvs_storage::digest;
+use kvs_storage::local::{self, Identity};
+use kvs_storage::store::{Flush, OpenError, RocksOptions, RocksStore, StoreError, free_space};
+use kvs_storage::writer::{Applier, RevisionLimits, Write};
 use kvs_system::config::CLUSTER_FILE;
 use kvs_system::data_dir::{DataLock, LockError, file_names};
 use tempfile::TempDir;
@@ -19,12 +25,6 @@ use super::catalog::{self, CatalogError};
 use super::create::remove;
 use super::storage::BackupStorage;
 use super::{BackupName, Manifest};
-use crate::storage::audit_log::archive::AuditArchives;
-use crate::storage::audit_log::{self, RetireError};
-use crate::storage::digest;
-use crate::storage::local::{self, Identity};
-use crate::storage::store::{Flush, OpenError, RocksOptions, RocksStore, StoreError, free_space};
-use crate::storage::writer::{Applier, RevisionLimits, Write};
 
 /// A folder in the data directory that exists during a restore. No node starts while it has files.
 pub(super) const RESTORING: &str = "restoring";

@@ -15,13 +15,13 @@ use kvs_config::Settings;
 use kvs_core::engine::{Cause, StartOver};
 use kvs_core::members::MemberState;
 use kvs_core::{Format, Timestamp, UnixMillis};
+use kvs_storage::local::{self, kept};
+use kvs_storage::store::{Column, OpenError, Read as _, RocksStore, Store as _, StoreError};
 use kvs_system::config;
 use thiserror::Error;
 
 use crate::backup::{self, CreateError};
 use crate::cluster::replication::stored_members;
-use crate::storage::local::{self, kept};
-use crate::storage::store::{Column, OpenError, Read as _, RocksStore, Store as _, StoreError};
 
 /// The file in the data directory in which `kvs cluster join` leaves the cluster file for the next start. The node then
 /// changes its own files, whichever user ran the command and whether or not the node was running.

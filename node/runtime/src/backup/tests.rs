@@ -12,6 +12,7 @@ use std::time::Duration;
 use kvs_client::{Backup, BackupStatus, ClusterFile};
 use kvs_config::Settings;
 use kvs_core::{Body, Command, ContentType, Key, RecordId, UnixMillis, Value, VersionId};
+use kvs_storage::writer::Write;
 use kvs_system::time::ManualClock;
 use tempfile::TempDir;
 use tokio::runtime::Handle;
@@ -21,7 +22,6 @@ use super::storage::Folder;
 use super::*;
 use crate::node::Node;
 use crate::node::running::Running;
-use crate::storage::writer::Write;
 
 const NOW: u64 = 1_700_000_000_000;
 const DEADLINE: Duration = Duration::from_mins(1);

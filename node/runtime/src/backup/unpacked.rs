@@ -8,6 +8,9 @@ use std::{fs, io};
 
 use kvs_core::UnixMillis;
 use kvs_core::causes::with_causes;
+use kvs_storage::local;
+use kvs_storage::records::Source;
+use kvs_storage::store::{OpenError, RocksStore, StoreError, free_space};
 use thiserror::Error;
 use tokio::sync::{Notify, SetOnce};
 use tokio_util::sync::CancellationToken;
@@ -15,9 +18,6 @@ use tokio_util::sync::CancellationToken;
 use super::storage::BackupStorage;
 use super::{BackupName, CatalogError, Progress, catalog, create};
 use crate::database::Database;
-use crate::storage::local;
-use crate::storage::records::Source;
-use crate::storage::store::{OpenError, RocksStore, StoreError, free_space};
 
 const FOLDER: &str = "rollback";
 /// Time enough to read a preview.

@@ -1,5 +1,5 @@
 //! Compares the heads of other nodes' audit logs while the node runs: see
-//! [`audit_log`](crate::storage::audit_log).
+//! [`audit_log`](kvs_storage::audit_log).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,12 +9,10 @@ use kvs_core::NodeId;
 use kvs_core::audit::{Event, Subject};
 use kvs_network::failure_detector::FailureDetector;
 use kvs_network::peer::PeerRoute;
+use kvs_storage::audit_log::{AuditEvent, HeadRequest, HeadResponse, ObservedLog, verify_response};
 
 use crate::cluster::replication::PeerConnections;
 use crate::database::Database;
-use crate::storage::audit_log::{
-    AuditEvent, HeadRequest, HeadResponse, ObservedLog, verify_response,
-};
 
 /// Requests the heads of all reachable nodes at every sync interval, until the node stops.
 pub(super) async fn run(

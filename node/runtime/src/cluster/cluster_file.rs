@@ -13,12 +13,12 @@ use kvs_config::{Seed, Settings};
 use kvs_core::failure_detector::SeedFailure;
 use kvs_network::failure_detector::resolve;
 use kvs_network::peer::{PeerClient, PeerLimits, PeerMetrics, PeerRoute};
+use kvs_storage::local::{self, Identity};
+use kvs_storage::store::{Column, Store};
 use kvs_system::config;
 
 use super::{ClusterError, ClusterSlot, own_file, waiting};
 use crate::database::Database;
-use crate::storage::local::{self, Identity};
-use crate::storage::store::{Column, Store};
 
 /// Interval of requests for the file.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(200);

@@ -12,13 +12,13 @@ use kvs_core::failure_detector::{Event, Liveness, NodeInfo};
 use kvs_core::members::MemberRecords;
 use kvs_core::wire::{KEEPING_PROTOCOL, PRESENCE_PROTOCOL};
 use kvs_network::failure_detector::FailureDetector;
+use kvs_storage::local;
+use kvs_storage::local::cluster::PeerAddresses;
 use tokio::sync::broadcast::error::RecvError;
 
 use super::waiting::silent_seeds;
 use crate::cluster::replication::EngineHandle;
 use crate::database::Database;
-use crate::storage::local;
-use crate::storage::local::cluster::PeerAddresses;
 
 /// Interval for repeating what the failure detector and the engine report to each other, in case an event was missed.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(5);

@@ -5,13 +5,13 @@ use std::path::PathBuf;
 
 use kvs_network::failure_detector;
 use kvs_network::peer::CredentialsError;
+use kvs_storage::store::StoreError;
+use kvs_storage::writer::SubmitError;
 use kvs_system::listener::BindError;
 use thiserror::Error;
 use uuid::Uuid;
 
 use super::UnusableFile;
-use crate::storage::store::StoreError;
-use crate::storage::writer::SubmitError;
 
 /// A node cannot start as a member of a cluster.
 #[derive(Debug, Error)]

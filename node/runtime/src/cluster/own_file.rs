@@ -12,12 +12,12 @@ use kvs_config::Settings;
 use kvs_core::account::AccountPath;
 use kvs_core::causes::with_root_cause;
 use kvs_core::{Key, Kind, Prefix};
+use kvs_storage::store::{Column, Read, StoreError, rows};
+use kvs_storage::{local, note};
 use kvs_system::config;
 use thiserror::Error;
 
 use super::{ClusterError, STANDALONE_CLUSTER_FILE};
-use crate::storage::store::{Column, Read, StoreError, rows};
-use crate::storage::{local, note};
 
 const NOTE: &str = "cluster.state";
 

@@ -12,13 +12,13 @@ use kvs_core::failure_detector::NodeInfo;
 use kvs_core::wire::{PeerRequest, PeerResponse, Refusal};
 use kvs_network::failure_detector::FailureDetector;
 use kvs_network::peer::{ErrorReply, PeerCaller, PeerHandler, PeerReply, PeerRole, PeerRoute};
+use kvs_storage::audit_log::{self, ProofError};
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 
 use super::{ClusterSlot, site_leave, site_rejoin, wrong_seeds};
 use crate::cluster::replication::{EngineHandle, NodeHost, ReplicationMetrics, log_stream};
 use crate::database::Database;
-use crate::storage::audit_log::{self, ProofError};
 
 #[derive(Clone, Debug)]
 pub(super) struct PeerApi {
@@ -214,15 +214,15 @@ fn stopping() -> ErrorReply {
     ErrorReply::of(ErrorCode::Stopping, "the node is stopping")
 }
 
-pub(crate) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, ErrorReply> {
+pub fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, ErrorReply> {
     serde_json::from_slice(body).map_err(malformed)
 }
 
-pub(crate) fn malformed(reason: impl Display) -> ErrorReply {
+pub fn malformed(reason: impl Display) -> ErrorReply {
     ErrorReply::new(400, "malformed", reason.to_string())
 }
 
-pub(crate) fn json(body: &impl serde::Serialize) -> PeerReply {
+pub fn json(body: &impl serde::Serialize) -> PeerReply {
     // Plain structs always serialize.
     PeerReply::Message(serde_json::to_vec(body).unwrap_or_default().into())
 }

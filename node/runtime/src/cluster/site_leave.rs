@@ -14,13 +14,13 @@ use kvs_core::audit::{Event, Subject};
 use kvs_core::engine::Input;
 use kvs_core::{NodeId, Right};
 use kvs_network::peer::{PeerError, PeerRoute};
+use kvs_storage::audit_log::AuditEvent;
 use tokio::sync::watch;
 
 pub use self::check::LeaveSiteError;
 use super::Cluster;
 use crate::cluster::replication::{EngineHandle, PeerConnections};
 use crate::database::Database;
-use crate::storage::audit_log::AuditEvent;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The code with which a member answers that it has to stay.

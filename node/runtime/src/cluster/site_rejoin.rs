@@ -12,12 +12,12 @@ use kvs_core::audit::{Event, Subject};
 use kvs_core::engine::{Cause, Input, PeerReplication, StartOver, allows_rejoin};
 use kvs_core::{NodeId, Right, Timestamp};
 use kvs_network::peer::PeerRoute;
+use kvs_storage::audit_log::AuditEvent;
 use thiserror::Error;
 
 use super::Cluster;
 use crate::cluster::replication::{EngineHandle, PeerConnections};
 use crate::database::Database;
-use crate::storage::audit_log::AuditEvent;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long the last node waits for writes of the others. What does not arrive is in their own kept stores.

@@ -15,6 +15,8 @@ use kvs_network::peer::link::LinkEndpoint;
 use kvs_network::peer::{
     Credentials, PeerClient, PeerLimits, PeerMetrics, PeerName, PeerServing, Trust,
 };
+use kvs_storage::local::{self, Identity};
+use kvs_storage::store::{Column, Store, StoreError};
 use tokio::sync::{mpsc, watch};
 
 use super::address::PeerPort;
@@ -29,8 +31,6 @@ use crate::cluster::replication::{
     Acks, NodeHost, PeerConnections, ReplicationMetrics, Spread, driver,
 };
 use crate::database::Database;
-use crate::storage::local::{self, Identity};
-use crate::storage::store::{Column, Store, StoreError};
 
 /// In so many gossip intervals, each member contacts the address of a node that is down.
 const SEARCH_INTERVALS: u32 = 6;

@@ -13,12 +13,12 @@ use kvs_core::members::{Member, MemberState};
 use kvs_core::timekeeper::Now;
 use kvs_core::{NodeId, Timestamp};
 use kvs_network::failure_detector::{KnownNode, TCP_ONLY};
+use kvs_storage::local::kept;
+use kvs_storage::store::{Column, Store, StoreError, rows};
 
 use super::Cluster;
 use crate::cluster::replication::ReplicationMetrics;
 use crate::database::{Database, ReadError};
-use crate::storage::local::kept;
-use crate::storage::store::{Column, Store, StoreError, rows};
 
 /// The most tombstones and expired values that are counted, so that a request stays fast.
 const MAX_COUNTED: u64 = 10_000;

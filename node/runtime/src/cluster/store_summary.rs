@@ -1,13 +1,13 @@
 //! What `kvs cluster join` has to know about a store. A running node reports it, also if clustering is switched off.
 
 use kvs_core::SiteName;
+use kvs_storage::local;
+use kvs_storage::store::{Store, StoreError};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use uuid::Uuid;
 
 use super::replication::stored_members;
-use crate::storage::local;
-use crate::storage::store::{Store, StoreError};
 
 /// The response of `GET /cluster/store`.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]

@@ -47,7 +47,7 @@ impl AdminState {
 
     /// Receivers are notified once, when the node begins to leave. Each notification closes the connections of clients,
     /// and a later one would break off the requests of those who follow the departure.
-    pub(crate) fn watch_departure(&self) -> watch::Receiver<Option<Departure>> {
+    pub fn watch_departure(&self) -> watch::Receiver<Option<Departure>> {
         self.departure.subscribe()
     }
 
@@ -55,7 +55,7 @@ impl AdminState {
         self.read_only.store(read_only, Ordering::Release);
     }
 
-    pub(crate) fn set_draining(&self, draining: bool) {
+    pub fn set_draining(&self, draining: bool) {
         self.draining.send_replace(draining);
     }
 

@@ -9,9 +9,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use kvs_core::RecordId;
 use kvs_core::audit::Subject;
+use kvs_storage::writer::{AtomicResult, SubmitError, Write, WriteResult, Writer};
 use tokio::sync::{Mutex as FairMutex, OwnedMutexGuard};
-
-use crate::storage::writer::{AtomicResult, SubmitError, Write, WriteResult, Writer};
 
 /// Replication never waits for a lock, so a request can lose against other nodes for any length of time.
 const MAX_ATTEMPTS: usize = 100;

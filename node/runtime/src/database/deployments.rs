@@ -6,14 +6,13 @@ use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use kvs_core::{Key, NodeId, Timestamp, Version, VersionId, rules};
 use kvs_edge::delivery::{Confirmed, EdgeTag};
 use kvs_edge::is_within;
-use tokio::sync::{Notify, watch};
-
-use crate::storage::records;
-use crate::storage::records::deployments::{
+use kvs_storage::records;
+use kvs_storage::records::deployments::{
     CURRENT_FOLDER, Current, DeploymentReceipt, RECEIPTS_FOLDER,
 };
-use crate::storage::store::{Read, StoreError, rows};
-use crate::storage::writer::{CommitObserver, Outcome};
+use kvs_storage::store::{Read, StoreError, rows};
+use kvs_storage::writer::{CommitObserver, Outcome};
+use tokio::sync::{Notify, watch};
 
 #[derive(Debug, Default)]
 pub struct Deployments {

@@ -9,12 +9,12 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use kvs_core::engine::DiskFault;
+use kvs_storage::store::Store;
 use kvs_system::time::monotonic;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::Database;
-use crate::storage::store::Store;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// The disk is hung if the writer finishes nothing for so many intervals, which are 10 seconds.

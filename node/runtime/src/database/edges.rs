@@ -11,15 +11,15 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use kvs_core::{Key, Timestamp, UserId, Version, rules};
 use kvs_edge::mirror::State;
 use kvs_edge::status::Direction;
+use kvs_storage::records;
+use kvs_storage::store::{Read, StoreError, rows};
+use kvs_storage::writer::{CommitObserver, Outcome};
 use tokio::sync::{Mutex, MutexGuard, watch};
 
 pub use self::known::{KnownEdges, Received};
 use self::record::FOLDER;
 pub use self::record::{EdgeRecord, OwnMirror, StoredReport};
 pub use self::routes::Routes;
-use crate::storage::records;
-use crate::storage::store::{Read, StoreError, rows};
-use crate::storage::writer::{CommitObserver, Outcome};
 
 #[derive(Debug, Default)]
 pub struct Edges {

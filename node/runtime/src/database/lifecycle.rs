@@ -100,12 +100,12 @@ impl Lifecycle {
     }
 
     /// Waits until a fatal error.
-    pub(crate) async fn until_failed(&self) {
+    pub async fn until_failed(&self) {
         self.failure.wait().await;
     }
 
     /// Why the node stopped by itself.
-    pub(crate) fn failure_reason(&self) -> String {
+    pub fn failure_reason(&self) -> String {
         let known = self.failure.get().cloned();
         known.unwrap_or_else(|| "the node ended by itself; its log has the reason".to_owned())
     }

@@ -8,6 +8,16 @@ use std::thread;
 use kvs_config::Settings;
 use kvs_core::token::Lifetimes;
 use kvs_core::{Format, UnixMillis, timekeeper};
+use kvs_storage::audit_log::Appender;
+use kvs_storage::clock::NodeClock;
+use kvs_storage::digest::{self, Digest};
+use kvs_storage::local::cluster::expects_members;
+use kvs_storage::local::{self, Identity, LocalState};
+use kvs_storage::records::MetaKeys;
+use kvs_storage::store::{Batch, Column, Flush, OpenError, Store, StoreError};
+use kvs_storage::writer::{
+    self, Applier, Durability, RecentWrites, RevisionLimits, WriterParts, WriterThread,
+};
 use kvs_system::time::{Clock, monotonic};
 use tokio::sync::watch;
 
@@ -18,16 +28,6 @@ use super::{Database, Lifecycle, disk_monitor, tasks};
 use crate::audit::Audit;
 use crate::auth::{self, Authenticator};
 use crate::database::admin::AdminState;
-use crate::storage::audit_log::Appender;
-use crate::storage::clock::NodeClock;
-use crate::storage::digest::{self, Digest};
-use crate::storage::local::cluster::expects_members;
-use crate::storage::local::{self, Identity, LocalState};
-use crate::storage::records::MetaKeys;
-use crate::storage::store::{Batch, Column, Flush, OpenError, Store, StoreError};
-use crate::storage::writer::{
-    self, Applier, Durability, RecentWrites, RevisionLimits, WriterParts, WriterThread,
-};
 
 /// A store and the identity of its node, before anything runs on it.
 #[derive(Debug)]

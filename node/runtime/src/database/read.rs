@@ -9,14 +9,14 @@ use bytes::Bytes;
 use kvs_core::access::Action;
 use kvs_core::session::Session;
 use kvs_core::{Head, Key, Kind, Meta, RecordId, Timestamp, UnixMillis, Version, engine};
+use kvs_storage::caller::Caller;
+use kvs_storage::local;
+use kvs_storage::records::{self, AclContext, LocalPosition, View};
+use kvs_storage::store::{Cached, Column, Read, StoreError};
 use thiserror::Error;
 use tokio::task::JoinError;
 
 use super::Database;
-use crate::storage::caller::Caller;
-use crate::storage::local;
-use crate::storage::records::{self, AclContext, LocalPosition, View};
-use crate::storage::store::{Cached, Column, Read, StoreError};
 
 /// For fewer keys, reading ahead saves less than the change of threads costs.
 const READ_AHEAD_KEYS: usize = 8;
@@ -90,7 +90,7 @@ impl Database {
     }
 
     /// The newest version of a record, which may be deleted or expired, without a check of permissions.
-    pub(crate) async fn version(
+    pub async fn version(
         self: &Arc<Self>,
         record: &RecordId,
     ) -> Result<Option<Version>, ReadError> {
@@ -98,7 +98,7 @@ impl Database {
     }
 
     /// The same for the value of a key.
-    pub(crate) async fn value(self: &Arc<Self>, key: &Key) -> Result<Option<Version>, ReadError> {
+    pub async fn value(self: &Arc<Self>, key: &Key) -> Result<Option<Version>, ReadError> {
         self.row(key.row(Kind::Value)).await
     }
 
@@ -117,7 +117,7 @@ impl Database {
     }
 
     /// Reads the values of many keys into memory at once, where the checks of their permissions and the writer find them.
-    pub(crate) async fn read_ahead(&self, keys: impl ExactSizeIterator<Item = &Key>) {
+    pub async fn read_ahead(&self, keys: impl ExactSizeIterator<Item = &Key>) {
         if keys.len() < READ_AHEAD_KEYS {
             return;
         }

@@ -13,9 +13,8 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::available_parallelism;
 use std::time::Duration;
 
+use kvs_storage::store::StoreError;
 use tokio::sync::oneshot;
-
-use crate::storage::store::StoreError;
 
 /// Enough to keep a core busy while the disk takes a millisecond for each read.
 const THREADS_PER_CORE: usize = 8;

@@ -8,14 +8,14 @@ use kvs_client::Violation;
 use kvs_core::rules::{self, RuleKind};
 use kvs_core::{Key, UnixMillis, Value, Version};
 use kvs_schema::{InvalidSchema, KeyPattern, QUICK_BYTES, Schema};
+use kvs_storage::records;
+use kvs_storage::store::{Read, StoreError, rows};
+use kvs_storage::writer::{CommitObserver, Outcome};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use tokio::sync::Semaphore;
 
 use super::ReadError;
-use crate::storage::records;
-use crate::storage::store::{Read, StoreError, rows};
-use crate::storage::writer::{CommitObserver, Outcome};
 
 /// The value of a record of [`RuleKind::Schema`].
 #[derive(Debug, Serialize, Deserialize)]

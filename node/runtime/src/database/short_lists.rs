@@ -5,13 +5,11 @@ use std::cell::Cell;
 use std::sync::Arc;
 
 use kvs_core::session::Session;
+use kvs_storage::caller::Caller;
+use kvs_storage::records::{MetaKeys, View};
+use kvs_storage::store::{Cached, Column, OwnedRow, Read, RowIterator, RowList, Store, StoreError};
 
 use super::{Database, ReadError};
-use crate::storage::caller::Caller;
-use crate::storage::records::{MetaKeys, View};
-use crate::storage::store::{
-    Cached, Column, OwnedRow, Read, RowIterator, RowList, Store, StoreError,
-};
 
 impl Database {
     /// As [`Self::view_and_note`], for a read of the values in a range of [`Column::Data`] and their permissions. `read` may
@@ -90,11 +88,11 @@ mod tests {
     use kvs_core::{
         Body, Command, ContentType, Key, Kind, Meta, Prefix, RecordId, UnixMillis, Value, VersionId,
     };
+    use kvs_storage::local;
+    use kvs_storage::store::{Flush, RocksOptions, RocksStore, rows};
+    use kvs_storage::writer::{Applier, CommitObserver as _, RevisionLimits, Write};
 
     use super::*;
-    use crate::storage::local;
-    use crate::storage::store::{Flush, RocksOptions, RocksStore, rows};
-    use crate::storage::writer::{Applier, CommitObserver as _, RevisionLimits, Write};
 
     fn write(kind: Kind, key: &str, body: Body) -> Write {
         let command = Command::put(body, VersionId::new(uuid::Uuid::new_v4()));

@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::Timestamp;
+use kvs_storage::local;
+use kvs_storage::writer::{Pruning, ScrubPosition, Scrubbed, SubmitError};
 use kvs_system::log_throttle::LogThrottle;
 use kvs_system::time::monotonic;
 
 use super::Database;
-use crate::storage::local;
-use crate::storage::writer::{Pruning, ScrubPosition, Scrubbed, SubmitError};
 
 /// The shortest and the longest pause between scrubs, each of 16 leaves and 64 rows.
 const SCRUB_PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));

@@ -1,8 +1,9 @@
 //! Where a reader of changes continues on this node.
 
+use kvs_storage::records::{ChangesCursor, Present};
+use kvs_storage::store::StoreError;
+
 use crate::node::Node;
-use crate::storage::records::{ChangesCursor, Present};
-use crate::storage::store::StoreError;
 
 impl Node {
     /// What this node has now. A read of changes that follows has all of it.

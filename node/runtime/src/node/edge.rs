@@ -19,7 +19,7 @@ pub(super) use self::connection::renewed_token;
 pub use self::guards::{NotCopied, OwnedElsewhere};
 pub use self::invitation::{device_name, load_invitation, read_invitation, with_named_files};
 pub use self::route::check_route;
-pub(crate) use self::status::ListedEdge;
+pub use self::status::ListedEdge;
 use crate::node::Node;
 
 impl Node {

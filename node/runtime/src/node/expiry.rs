@@ -94,7 +94,7 @@ fn certificates(kind: Credential, setting: &'static str, pem: &[u8]) -> Vec<Expi
 }
 
 /// TLS consults only the first list of an authority.
-pub(crate) fn newest_first(
+pub fn newest_first(
     mut lists: Vec<CertificateRevocationListDer<'_>>,
 ) -> Vec<CertificateRevocationListDer<'_>> {
     lists.sort_by_cached_key(|der| {

@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use kvs_storage::audit_log::archive::AuditArchives;
+use kvs_storage::store::{RocksStore, Store as _, VerifyPosition};
 use kvs_system::time::monotonic;
 
 use crate::audit::verify::{self, VerifyError, VerifyOptions};
 use crate::cluster;
 use crate::node::Node;
-use crate::storage::audit_log::archive::AuditArchives;
-use crate::storage::store::{RocksStore, Store as _, VerifyPosition};
 
 const SAVE_STATE_EVERY: Duration = Duration::from_millis(250);
 /// The pause between checks that read only small files.

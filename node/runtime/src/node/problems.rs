@@ -9,7 +9,7 @@ mod audit;
 mod backups;
 mod callers;
 mod clock;
-pub(crate) mod credentials;
+pub mod credentials;
 mod disk;
 mod edges;
 mod facts;
@@ -26,7 +26,7 @@ use kvs_client::full::NodeProblem;
 pub use kvs_client::full::{ProblemCode as Code, Severity, Stops};
 use kvs_core::NodeId;
 
-pub(crate) use self::clock::describe_lead;
+pub use self::clock::describe_lead;
 use self::facts::Facts;
 pub(super) use self::facts::Probes;
 pub(super) use self::log::log_changes;

@@ -11,12 +11,12 @@ use std::time::Duration;
 use kvs_core::id::NodeTag;
 use kvs_core::{Body, Command, ContentType, Key, NodeId, Timestamp, Value, VersionId};
 use kvs_edge::delivery::EdgeTag;
+use kvs_storage::records::deployments::{DeploymentReceipt, DeploymentRecords};
+use kvs_storage::writer::Write;
 use uuid::Uuid;
 
 use super::Node;
 use crate::database::deployments::{CurrentDeployment, DeployedPrefix};
-use crate::storage::records::deployments::{DeploymentReceipt, DeploymentRecords};
-use crate::storage::writer::Write;
 
 /// The shortest time between two writes of receipts.
 const WRITE_INTERVAL: Duration = Duration::from_secs(2);

@@ -10,6 +10,9 @@ use kvs_config::Settings;
 use kvs_core::Format;
 use kvs_core::members::MemberState;
 use kvs_core::timekeeper::OtherClocks;
+use kvs_storage::local;
+use kvs_storage::store::{DiskSpace, OpenError, RocksOptions, RocksStore, Store, StoreError};
+use kvs_storage::writer::WriterThread;
 use kvs_system::data_dir::DataLock;
 use kvs_system::open_files::OpenFiles;
 use kvs_system::time::Clock;
@@ -27,9 +30,6 @@ use crate::database::{Opened, StartDatabaseError, purge_without_cluster};
 use crate::node::loaded::LoadedFiles;
 use crate::node::{DenialCounts, Node};
 use crate::node::{accounts, edge, file_checks, problems, receipts};
-use crate::storage::local;
-use crate::storage::store::{DiskSpace, OpenError, RocksOptions, RocksStore, Store, StoreError};
-use crate::storage::writer::WriterThread;
 
 /// How long a node that stops waits for each of its parts, in addition to `drain_timeout` for its
 /// clients.
@@ -260,5 +260,7 @@ pub(crate) fn rocks_options(settings: &Settings) -> RocksOptions {
     }
 }
 
+#[cfg(any(test, feature = "testing"))]
+mod testing;
 #[cfg(test)]
 mod tests;

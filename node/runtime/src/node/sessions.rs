@@ -10,13 +10,13 @@ use kvs_core::id::NodeTag;
 use kvs_core::members::MemberRecords;
 use kvs_core::session::{ClientSession, Holdings, Needed, Session, SessionKey};
 use kvs_core::{Key, NodeId, Timestamp};
+use kvs_storage::writer::SubmitError;
 use thiserror::Error;
 use tokio::time::sleep;
 
 use crate::cluster::Cluster;
 use crate::cluster::replication::{Confirmed, Copies, EngineSnapshot};
 use crate::node::Node;
-use crate::storage::writer::SubmitError;
 
 /// How long a response waits for a checkpoint. Without one, its session depends on the nodes that accepted what it shows.
 const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(5);

@@ -10,13 +10,12 @@ use kvs_cli::{CommandResult, Failure, format, output, terminal};
 use kvs_client::ClusterFile;
 use kvs_config::{BackupTarget, Settings};
 use kvs_core::causes::with_root_cause;
+use kvs_runtime::backup::storage::{self, BackupStorage};
+use kvs_runtime::backup::{self, BackupName, Progress, RestoreError, RestoreOptions, Restored};
 use kvs_system::config::Environment;
 use kvs_system::time::{Clock as _, SystemClock};
 use serde_json::json;
 use tokio::runtime::{Builder, Runtime};
-
-use crate::backup::storage::{self, BackupStorage};
-use crate::backup::{self, BackupName, Progress, RestoreError, RestoreOptions, Restored};
 
 /// Check that a backup can be restored. This needs no running node.
 ///

@@ -12,12 +12,12 @@ use kvs_client::full::Phase;
 use kvs_client::{Client, ClusterFile};
 use kvs_config::{AdvertiseAddress, Settings};
 use kvs_core::SiteName;
+use kvs_runtime::cluster::{STANDALONE_CLUSTER_FILE, advertised_address, load_own_file};
 use kvs_system::config::{Environment, cluster_file};
 use serde_json::json;
 
 use super::new_site::NewSite;
 use super::own_node::{Changes, OwnNode};
-use crate::cluster::{STANDALONE_CLUSTER_FILE, advertised_address, load_own_file};
 
 /// Print an invitation with which other machines join the running node of this one.
 ///
@@ -142,7 +142,7 @@ impl Invite {
 }
 
 fn peer_port(settings: &Settings) -> Result<u16, Failure> {
-    crate::cluster::peer_port(settings).ok().filter(|port| *port != 0).ok_or_else(|| {
+    kvs_runtime::cluster::peer_port(settings).ok().filter(|port| *port != 0).ok_or_else(|| {
         Failure::new(
             "the port for other nodes changes at each start: set `peer_port`, and restart the node",
         )

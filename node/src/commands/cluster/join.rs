@@ -13,6 +13,9 @@ use kvs_client::cluster_file::{Invitation, MAX_SIZE};
 use kvs_client::full::ClusterStatus;
 use kvs_client::{Client, ClusterFile};
 use kvs_config::{POD_FILE, Seed, Settings};
+use kvs_runtime::backup::start_over::INVITATION;
+use kvs_runtime::cluster::{StoreSummary, peer_port};
+use kvs_storage::store::{RocksOptions, RocksStore};
 use kvs_system::config::{Environment, existing};
 use kvs_system::data_dir::DataLock;
 use reqwest::Method;
@@ -21,9 +24,6 @@ use uuid::Uuid;
 
 use super::own_node::{Changes, OwnNode, check_changeable};
 use super::plain_file;
-use crate::backup::start_over::INVITATION;
-use crate::cluster::{StoreSummary, peer_port};
-use crate::storage::store::{RocksOptions, RocksStore};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const READ_ATTEMPTS: usize = 10;

@@ -8,11 +8,11 @@ use kvs_cli::output::{self, Table};
 use kvs_cli::remote::Remote;
 use kvs_cli::{CommandResult, Failure, block_on, format, terminal};
 use kvs_client::KeptStore;
+use kvs_runtime::backup::BackupName;
+use kvs_storage::local;
 use kvs_system::config::Environment;
 
 use super::merge::{Options, merge_kept};
-use crate::backup::BackupName;
-use crate::storage::local;
 
 /// List or delete the stores that a node kept when it started over.
 ///

@@ -14,6 +14,8 @@ use kvs_client::{Client, MergeAction, Merged, MergedRecord};
 use kvs_core::store_merge::{MergeBatch, Offer, is_merged};
 use kvs_core::wire::EncodedVersion;
 use kvs_core::{Kind, NodeId, RecordId, UnixMillis};
+use kvs_storage::store::{Column, Read as _};
+use kvs_storage::{local, records};
 use kvs_system::config::Environment;
 use kvs_system::data_dir::is_rescue_file;
 use kvs_system::time::{Clock as _, SystemClock, monotonic};
@@ -21,8 +23,6 @@ use serde::Serialize;
 
 use self::source::Source;
 use super::kept;
-use crate::storage::store::{Column, Read as _};
-use crate::storage::{local, records};
 
 /// Limits of a request, far below those of a node.
 const BATCH_BYTES: usize = 512 << 10;

@@ -8,10 +8,10 @@ use kvs_client::cluster_file::Invitation;
 use kvs_client::{Client, ClusterFile};
 use kvs_config::{LinkAddressError, Settings, check_link};
 use kvs_core::SiteName;
+use kvs_runtime::cluster::link_port;
 use serde_json::json;
 
 use super::own_node::Changes;
-use crate::cluster::link_port;
 
 /// So many members are enough for one of them to answer.
 const DEFAULT_LINKS: usize = 3;

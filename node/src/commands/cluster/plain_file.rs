@@ -6,13 +6,13 @@ use std::{fs, io};
 use kvs_cli::{CommandResult, Failure, output};
 use kvs_client::ClusterFile;
 use kvs_config::Settings;
+use kvs_runtime::cluster::replication::stored_members;
+use kvs_storage::local;
+use kvs_storage::store::RocksStore;
 use kvs_system::config::cluster_file;
 use kvs_system::data_dir::DataLock;
 
-use crate::cluster::replication::stored_members;
 use crate::commands::offline::store_options;
-use crate::storage::local;
-use crate::storage::store::RocksStore;
 
 /// Files in the data directory of a node that never ran.
 const FILES_WITHOUT_DATA: [&str; 2] = ["kvs.lock", "cluster.kvs"];

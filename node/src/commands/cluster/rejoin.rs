@@ -9,12 +9,12 @@ use kvs_cli::remote::Remote;
 use kvs_cli::{CommandResult, Failure, block_on, output, terminal};
 use kvs_client::Client;
 use kvs_client::full::{ClusterStatus, PeerStatus};
+use kvs_runtime::cluster::refusal_of_site;
 use kvs_system::config::{Environment, existing};
 use kvs_system::time::monotonic;
 use uuid::Uuid;
 
 use super::{POLL_INTERVAL, RESTART_TIMEOUT, kept};
-use crate::cluster::refusal_of_site;
 use crate::commands::offline::ResetIdentity;
 
 /// Make a node or a whole site give up its store, and copy the data of the cluster again.

@@ -6,8 +6,7 @@ use kvs_config::Settings;
 use kvs_edge::invitation::Invitation;
 use kvs_edge::is_within;
 use kvs_edge::status::{Direction, EdgeStatus};
-
-use crate::node::edge::device_name;
+use kvs_runtime::node::edge::device_name;
 
 pub(super) struct Change<'a> {
     /// The file in use, or else that of the last join, which stays when the edge leaves.

@@ -5,13 +5,13 @@ use kvs_client::Client;
 use kvs_config::Settings;
 use kvs_edge::invitation::Invitation;
 use kvs_edge::status::Edge;
+use kvs_runtime::backup::image::{self, ImageError, Ties, Verdict};
+use kvs_storage::store::{RocksOptions, RocksStore};
 use kvs_system::data_dir::DataLock;
 use kvs_system::time::{Clock as _, SystemClock};
 
 use super::status;
-use crate::backup::image::{self, ImageError, Ties, Verdict};
 use crate::commands::cluster::until_restarted;
-use crate::storage::store::{RocksOptions, RocksStore};
 
 /// Fails if the node would refuse to start as an edge. `client` is that of a running node.
 pub(super) async fn check(

@@ -16,6 +16,10 @@ use kvs_edge::invitation::Invitation;
 use kvs_edge::message::{Follow, Request, Response};
 use kvs_edge::mirror::Fault;
 use kvs_edge::status::{CopyState, Direction, Edge, EdgeStatus};
+use kvs_runtime::database::edges::OwnMirror;
+use kvs_runtime::node::edge::{
+    HubConnection, device_name, load_invitation, read_invitation, with_named_files,
+};
 use kvs_system::config::Environment;
 use kvs_system::data_dir::DataLock;
 use kvs_system::time::{Clock as _, SystemClock, monotonic};
@@ -26,10 +30,6 @@ use super::change::Change;
 use super::{image, status};
 use crate::commands::cluster::own_node::{Changes, OwnNode};
 use crate::commands::cluster::until_restarted;
-use crate::database::edges::OwnMirror;
-use crate::node::edge::{
-    HubConnection, device_name, load_invitation, read_invitation, with_named_files,
-};
 
 /// In the data directory.
 const FILE: &str = "edge.json";

@@ -7,13 +7,12 @@ use std::path::{Path, PathBuf};
 use kvs_cli::format::shell_word;
 use kvs_cli::{CommandResult, Failure};
 use kvs_config::{LogFormat, Settings};
+use kvs_runtime::node::Node;
+use kvs_runtime::node::accounts::ROOT_TOKEN;
 use kvs_system::logging::{self, json};
 use serde_json::json;
 use tracing::Level;
 use uuid::Uuid;
-
-use crate::node::Node;
-use crate::node::accounts::ROOT_TOKEN;
 
 /// Prints to standard output. A node whose address cannot be printed does not run.
 pub(super) fn print(text: &str) -> CommandResult {

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use kvs_cli::format::shell_word;
 use kvs_cli::{CommandResult, Failure, background, local_nodes, output};
 use kvs_config::{LogFormat, Settings};
+use kvs_runtime::node::Node;
 use kvs_system::config::{Environment, PACKAGED_FILE, Sources};
 use kvs_system::daemon::{
     InstanceLock, InstanceName, InstanceRecord, Registry, RegistryError, State,
@@ -16,7 +17,6 @@ use kvs_system::listener::BindError;
 use kvs_system::logging::{Destination, LogFile};
 
 use super::greeting::{self, Greeting};
-use crate::node::Node;
 
 #[derive(Debug)]
 pub(super) struct Instance {

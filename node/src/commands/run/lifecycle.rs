@@ -13,8 +13,12 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use kvs_api::http::server::{Server, Tls};
 use kvs_cli::{CommandResult, Failure};
 use kvs_config::Settings;
+use kvs_runtime::node::Node;
+use kvs_runtime::node::running::Running;
+use kvs_storage::local::start_over;
 use kvs_system::listener::local_url;
 use kvs_system::time::monotonic;
 use sd_notify::NotifyState;
@@ -26,10 +30,6 @@ use super::greeting::Greeting;
 use super::instance::Instance;
 use super::reload::{Reload, Signals};
 use crate::commands::allocator;
-use crate::http::server::{Server, Tls};
-use crate::node::Node;
-use crate::node::running::Running;
-use crate::storage::local::start_over;
 
 /// After this time, the greeting says what a node waits for.
 const READY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -252,10 +252,10 @@ impl StoreFailures {
 #[cfg(test)]
 mod tests {
     use kvs_core::{Body, Command, ContentType, Key, RecordId, Value, VersionId};
+    use kvs_storage::store::FaultyStore;
+    use kvs_storage::writer::{SubmitError, Write};
 
     use super::*;
-    use crate::storage::store::FaultyStore;
-    use crate::storage::writer::{SubmitError, Write};
 
     const TIMEOUT: Duration = Duration::from_secs(30);
 

@@ -6,17 +6,16 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use kvs_api::http::server::Tls;
 use kvs_config::{Effective, PeerTls, Settings};
 use kvs_core::causes::with_root_cause;
+use kvs_runtime::node::loaded::{FileSet, Loaded};
+use kvs_runtime::node::{Node, expiry};
+use kvs_storage::mount_check::MountCheck;
 use kvs_system::config::{self, Sources};
 use kvs_system::logging::Logging;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Interval;
-
-use crate::http::server::Tls;
-use crate::node::loaded::{FileSet, Loaded};
-use crate::node::{Node, expiry};
-use crate::storage::mount_check::MountCheck;
 
 /// How often the files are checked for changes.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);

@@ -4,7 +4,7 @@ use kvs_core::audit::{Entry, Event, Frontier, Hash, KeyHash, Outcome, Subject, r
 use kvs_core::{RecordId, UnixMillis};
 
 use super::layout::{self, ResumePoint, TILE_LEVEL};
-use crate::storage::store::{Batch, Column, Read, StoreError};
+use crate::store::{Batch, Column, Read, StoreError};
 
 /// An event that is not a committed write, such as a denied request or an administrator's action.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -76,7 +76,7 @@ impl Appender {
 }
 
 /// The leaf hash at the start of a row. Zeros if the row is too short.
-pub(crate) fn leaf_of(row: &[u8]) -> Hash {
+pub fn leaf_of(row: &[u8]) -> Hash {
     row.first_chunk().copied().unwrap_or_default()
 }
 

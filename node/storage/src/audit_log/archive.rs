@@ -15,10 +15,10 @@ pub use self::format::Header;
 use self::format::{ArchiveReader, ArchiveWriter, Trailer};
 use super::PublicKey;
 use super::layout::{ResumePoint, TILE};
-use crate::storage::store::{StoreError, free_space};
+use crate::store::{StoreError, free_space};
 
 /// The folder in the data directory.
-const FOLDER: &str = crate::storage::store::AUDIT_FOLDER;
+const FOLDER: &str = crate::store::AUDIT_FOLDER;
 const EXTENSION: &str = "kvsaudit";
 
 /// Upper bound for the size of an entry in an archive. The longest takes about 200 bytes.

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::heads::{NodeKey, is_signature};
 use super::layout::{self, TILE_LEVEL};
 use super::reader::LogReader;
-use crate::storage::store::{Column, Read, StoreError};
+use crate::store::{Column, Read, StoreError};
 
 /// Prefix of the signed bytes, so that no other signature is valid for a deletion.
 const CONTEXT: &[u8] = b"kvs audit deletion 1\n";

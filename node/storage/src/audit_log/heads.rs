@@ -17,7 +17,7 @@ use thiserror::Error;
 use uuid::Uuid;
 
 use super::layout;
-use crate::storage::store::{Batch, Column, Flush, Store, StoreError};
+use crate::store::{Batch, Column, Flush, Store, StoreError};
 
 /// An Ed25519 public key.
 pub type PublicKey = [u8; 32];

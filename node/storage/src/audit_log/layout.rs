@@ -15,7 +15,7 @@ use kvs_core::audit::{Frontier, Hash, SignedTreeHead};
 use serde::Serialize;
 
 use super::ObservedLog;
-use crate::storage::store::{Column, Read, StoreError};
+use crate::store::{Column, Read, StoreError};
 
 /// Subtrees of this level and above are stored.
 pub const TILE_LEVEL: u32 = 8;
@@ -106,12 +106,12 @@ impl ResumePoint {
 }
 
 /// The last signed head.
-pub(crate) fn last_head(store: &dyn Read) -> Result<Option<SignedTreeHead>, StoreError> {
+pub fn last_head(store: &dyn Read) -> Result<Option<SignedTreeHead>, StoreError> {
     head(store, HEAD)
 }
 
 /// The signed head that the log does not extend.
-pub(crate) fn broken_head(store: &dyn Read) -> Result<Option<SignedTreeHead>, StoreError> {
+pub fn broken_head(store: &dyn Read) -> Result<Option<SignedTreeHead>, StoreError> {
     head(store, BROKEN)
 }
 
@@ -123,7 +123,7 @@ fn head(store: &dyn Read, row: &[u8]) -> Result<Option<SignedTreeHead>, StoreErr
 }
 
 /// What this node observed of other nodes' logs.
-pub(crate) fn observed_logs(store: &dyn Read) -> Result<BTreeMap<NodeId, ObservedLog>, StoreError> {
+pub fn observed_logs(store: &dyn Read) -> Result<BTreeMap<NodeId, ObservedLog>, StoreError> {
     // In ASCII, `0` follows `/`, so this range has all keys with the prefix.
     let mut rows = store.scan(Column::Local, PEER, b"audit/peer0");
     let mut observed = BTreeMap::new();
@@ -139,7 +139,7 @@ pub(crate) fn observed_logs(store: &dyn Read) -> Result<BTreeMap<NodeId, Observe
 }
 
 /// Encodes a row of [`Column::Local`].
-pub(crate) fn json(value: &impl Serialize) -> Vec<u8> {
+pub fn json(value: &impl Serialize) -> Vec<u8> {
     // Structs of numbers, strings and lists can always be serialized.
     serde_json::to_vec(value).unwrap_or_default()
 }

@@ -11,7 +11,7 @@ use super::appender::{leaf_of, root_of};
 use super::archive::{Archive, ArchiveError, AuditArchives};
 use super::deletion::Deletion;
 use super::layout::{self, ResumePoint, TILE, TILE_LEVEL, broken_head, json};
-use crate::storage::store::{Batch, Column, Flush, Read, Store, StoreError};
+use crate::store::{Batch, Column, Flush, Read, Store, StoreError};
 
 #[derive(Debug, Error)]
 pub enum ProofError {
@@ -160,7 +160,7 @@ fn missing(sequence: u64) -> StoreError {
 /// saved, and the answer is the same at all later starts, since the next head replaces the last one.
 ///
 /// A crash cannot shorten the log below its head: both are in the same write-ahead log, the head after its entries.
-pub(crate) fn is_broken(
+pub fn is_broken(
     store: &dyn Store,
     data_dir: &Path,
     last_head: Option<&SignedTreeHead>,

@@ -8,7 +8,7 @@ use thiserror::Error;
 
 use super::archive::{ArchiveError, AuditArchives, Part, SignedHeadWithKey};
 use super::layout::{self, ResumePoint, broken_head, last_head};
-use crate::storage::store::{Batch, Column, Flush, Store, StoreError, delete_range};
+use crate::store::{Batch, Column, Flush, Store, StoreError, delete_range};
 
 /// The log is where it was.
 #[derive(Debug, Error)]

@@ -10,9 +10,9 @@ use uuid::Uuid;
 
 use super::cluster::{identity_row, seen_row, watermarks_row};
 use super::{Identity, IdentityRow, malformed, purge_horizon, read_format, read_json, read_number};
-use crate::storage::audit_log::layout as audit;
-use crate::storage::store::rows::{self, local};
-use crate::storage::store::{Batch, Column, Flush, Read, Store, StoreError};
+use crate::audit_log::layout as audit;
+use crate::store::rows::{self, local};
+use crate::store::{Batch, Column, Flush, Read, Store, StoreError};
 
 /// Rows of [`Column::Local`] in a backup. All others are left out, above all private keys.
 const IN_BACKUP: [&[u8]; 13] = [

@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{Identity, IdentityRow, identity, json_row, number, put_json, read_json};
-use crate::storage::store::rows::{self, local};
-use crate::storage::store::{Batch, Column, Flush, OwnedRow, Read, Store, StoreError};
+use crate::store::rows::{self, local};
+use crate::store::{Batch, Column, Flush, OwnedRow, Read, Store, StoreError};
 
 /// The peer addresses that a node and the nodes that it knows had last.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,8 +4,8 @@ use kvs_core::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::{json_row, read_json};
-use crate::storage::store::rows::local;
-use crate::storage::store::{OwnedRow, Read, StoreError};
+use crate::store::rows::local;
+use crate::store::{OwnedRow, Read, StoreError};
 
 /// A reader of changes whose position lies before the floor has missed some.
 ///

@@ -5,9 +5,9 @@ use std::path::Path;
 use kvs_core::{Format, NodeId};
 
 use super::{IdentityRow, check_format, put_json, read_json};
-use crate::storage::audit_log;
-use crate::storage::store::rows::local;
-use crate::storage::store::{Batch, Column, Flush, OpenError, Store, StoreError, delete_range};
+use crate::audit_log;
+use crate::store::rows::local;
+use crate::store::{Batch, Column, Flush, OpenError, Store, StoreError, delete_range};
 
 /// Rows that survive a reset. The rest of [`Column::Local`] is about the deleted data.
 const KEPT: [&[u8]; 6] = [
@@ -72,8 +72,8 @@ mod tests {
     use kvs_core::UnixMillis;
 
     use super::*;
-    use crate::storage::local::{Identity, open};
-    use crate::storage::store::{MemoryStore, Read as _};
+    use crate::local::{Identity, open};
+    use crate::store::{MemoryStore, Read as _};
 
     fn start(store: &MemoryStore) -> Identity {
         open(store, Path::new("memory"), UnixMillis(7)).unwrap().identity

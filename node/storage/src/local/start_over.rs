@@ -9,8 +9,8 @@ use kvs_core::{RecordId, Timestamp, Version, codec};
 
 use super::cluster::is_unused;
 use super::{put_json, read_json};
-use crate::storage::store::rows::{self, local};
-use crate::storage::store::{Batch, Column, Flush, Read, Store, StoreError, delete_range};
+use crate::store::rows::{self, local};
+use crate::store::{Batch, Column, Flush, Read, Store, StoreError, delete_range};
 
 /// Saves the decision for the next start.
 pub fn schedule(store: &dyn Store, start_over: &StartOver) -> Result<(), StoreError> {
@@ -111,9 +111,9 @@ mod tests {
     use kvs_core::{Body, Command, ContentType, Key, RecordId, UnixMillis, Value, VersionId};
 
     use super::*;
-    use crate::storage::local::open;
-    use crate::storage::store::MemoryStore;
-    use crate::storage::writer::{Applier, RevisionLimits, Write};
+    use crate::local::open;
+    use crate::store::MemoryStore;
+    use crate::writer::{Applier, RevisionLimits, Write};
 
     fn written_store() -> MemoryStore {
         let store = MemoryStore::default();

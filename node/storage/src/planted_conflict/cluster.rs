@@ -11,10 +11,10 @@ use kvs_core::{Body, RecordId, Timestamp, Version};
 use kvs_system::config;
 
 use super::{ConflictError, EVERY_REVISION, Site};
-use crate::storage::local::{self, cluster};
-use crate::storage::records;
-use crate::storage::store::{Batch, Column, Flush, Read as _, Store as _, StoreError, rows};
-use crate::storage::writer::Applier;
+use crate::local::{self, cluster};
+use crate::records;
+use crate::store::{Batch, Column, Flush, Read as _, Store as _, StoreError, rows};
+use crate::writer::Applier;
 
 /// The cluster that nodes join.
 struct Cluster {

@@ -8,7 +8,7 @@ use kvs_core::{Body, Head, Key, Kind, Prefix, RecordId, Right, UnixMillis, UserI
 
 use super::meta_keys::Governing;
 use super::{MetaKeys, View, live};
-use crate::storage::store::{Column, StoreError};
+use crate::store::{Column, StoreError};
 
 /// What authorization for a key depends on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use kvs_core::{BodyKind, Head, Key, Kind, Prefix, RecordId, Timestamp, UnixMilli
 
 use super::page::number;
 use super::{Cursor, Page, View};
-use crate::storage::store::{Column, RowIterator, StoreError, rows};
+use crate::store::{Column, RowIterator, StoreError, rows};
 
 /// The keys whose changes a reader wants.
 pub trait KeyFilter {
@@ -96,7 +96,7 @@ impl<P> Change<P> {
 /// Valid as long as the store remembers its epoch of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LocalPosition {
-    /// See [`LogEpochs`](crate::storage::local::LogEpochs).
+    /// See [`LogEpochs`](crate::local::LogEpochs).
     pub log_epoch: u64,
     /// The last commit that the reader has seen.
     pub sequence: u64,

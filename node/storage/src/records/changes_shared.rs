@@ -13,8 +13,8 @@ use kvs_core::{RecordId, UnixMillis};
 use super::{
     AclContext, Change, Changes, ChangesCursor, KeyFilter, LocalPosition, Operation, Present, View,
 };
-use crate::storage::caller::Caller;
-use crate::storage::store::StoreError;
+use crate::caller::Caller;
+use crate::store::StoreError;
 
 /// A change, with what decides who may see it.
 #[derive(Clone, Debug)]

@@ -16,8 +16,8 @@ use kvs_core::id::NodeTag;
 use kvs_core::{Key, Kind, Prefix, RecordId, Timestamp, UnixMillis, conflict};
 
 use super::{Change, ChangesCursor, KeyFilter as _, Operation, Present, View, head_of};
-use crate::storage::local::LogFloor;
-use crate::storage::store::{Column, StoreError, rows};
+use crate::local::LogFloor;
+use crate::store::{Column, StoreError, rows};
 
 /// How much earlier than this node a reader may have seen values expire. Clocks always differ a little.
 const EARLY_EXPIRY: Duration = Duration::from_mins(1);

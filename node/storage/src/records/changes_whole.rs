@@ -15,8 +15,8 @@ use kvs_core::id::NodeTag;
 use kvs_core::{NodeId, Timestamp};
 
 use super::{Change, ChangesCursor, Present, View};
-use crate::storage::local::{self, cluster};
-use crate::storage::store::StoreError;
+use crate::local::{self, cluster};
+use crate::store::StoreError;
 
 /// A watermark may lie within a batch, whose timestamps are consecutive and can reach into the next millisecond.
 const BATCH_SPAN: Duration = Duration::from_millis(2);

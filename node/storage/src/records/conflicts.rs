@@ -5,7 +5,7 @@ use kvs_core::conflict::{self, Conflict};
 use kvs_core::{Body, Key, Kind, Prefix, RecordId, Right, UnixMillis, Version, VersionId};
 
 use super::{Cursor, KeyFilter, Page, View, decode, live};
-use crate::storage::store::{Column, StoreError, rows};
+use crate::store::{Column, StoreError, rows};
 
 /// A position in the list of conflicts: the row after the last one.
 #[derive(Clone, Debug, PartialEq, Eq)]

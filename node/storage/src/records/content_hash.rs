@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{View, decode};
-use crate::storage::store::{Column, StoreError, rows};
+use crate::store::{Column, StoreError, rows};
 
 /// The sum of the hashes of the keys with their values, so that a change needs only the keys that it concerns. Versions and
 /// lifetimes do not count.

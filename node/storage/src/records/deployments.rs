@@ -20,7 +20,7 @@ use kvs_edge::delivery::Confirmed;
 use serde::{Deserialize, Serialize};
 
 use super::{ContentHash, View, versions_in};
-use crate::storage::store::StoreError;
+use crate::store::StoreError;
 
 pub const CURRENT_FOLDER: &str = "_system/deployments/current";
 pub const RECEIPTS_FOLDER: &str = "_system/deployments/receipts";

@@ -5,9 +5,9 @@ use kvs_core::erasure::Erasure;
 use kvs_core::{BodyKind, Key, RecordId};
 
 use super::View;
-use crate::storage::erased::{conflicts, revisions};
-use crate::storage::local;
-use crate::storage::store::StoreError;
+use crate::erased::{conflicts, revisions};
+use crate::local;
+use crate::store::StoreError;
 
 /// What an erasure of a key would do on this node.
 #[derive(Debug)]

@@ -9,7 +9,7 @@ use kvs_core::{Key, Kind, Prefix, Right};
 
 use super::acl::ListAccess;
 use super::{View, head_of, record_of};
-use crate::storage::store::{Column, StoreError};
+use crate::store::{Column, StoreError};
 
 impl View<'_> {
     /// Whether there are such values at or below `prefix`. It is false for a caller who may neither write at a prefix that

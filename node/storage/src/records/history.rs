@@ -3,8 +3,8 @@
 use kvs_core::{Key, RecordId, Superseded, Timestamp, UnixMillis, Version, VersionId};
 
 use super::View;
-use crate::storage::local;
-use crate::storage::store::{Column, StoreError, rows};
+use crate::local;
+use crate::store::{Column, StoreError, rows};
 
 /// A version of a value.
 #[derive(Clone, Debug, PartialEq, Eq)]

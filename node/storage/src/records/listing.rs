@@ -8,7 +8,7 @@ use kvs_core::{Body, ContentType, Head, Key, Kind, Prefix, RecordId, Version};
 
 use super::acl::ListAccess;
 use super::{Cursor, Page, View, decode, record_of, record_reusing, version_of};
-use crate::storage::store::{Column, RowIterator, StoreError};
+use crate::store::{Column, RowIterator, StoreError};
 
 /// `/` as it is stored, see [`kvs_core::key`].
 const SEPARATOR: u8 = 0x01;

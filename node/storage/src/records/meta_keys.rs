@@ -14,8 +14,8 @@ use kvs_core::audit::Subject;
 use kvs_core::fields::{self, Field};
 use kvs_core::{Body, Key, Kind, Prefix, RecordId, Version};
 
-use crate::storage::store::{Column, Read, StoreError};
-use crate::storage::writer::{CommitObserver, Outcome, Write};
+use crate::store::{Column, Read, StoreError};
+use crate::writer::{CommitObserver, Outcome, Write};
 
 /// The most paths whose decoded metadata is kept. Every key may have metadata of its own.
 const MAX_DECODED: usize = 8_192;

@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 use super::acl::ListAccess;
 use super::{KeyFilter as _, View, decode, head_of, record_of};
-use crate::storage::store::{Column, StoreError, rows};
+use crate::store::{Column, StoreError, rows};
 
 /// A [`Range`] of valid keys, as rows.
 #[derive(Debug)]

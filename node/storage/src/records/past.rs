@@ -9,9 +9,9 @@ use kvs_core::{Body, Kind, Prefix, RecordId, UnixMillis, Version, VersionId};
 
 use super::timeline::Timeline;
 use super::{Cursor, Page, View};
-use crate::storage::erased;
-use crate::storage::local;
-use crate::storage::store::{Read, Store, StoreError, rows};
+use crate::erased;
+use crate::local;
+use crate::store::{Read, Store, StoreError, rows};
 
 /// An earlier time.
 #[derive(Clone, Copy, Debug)]

@@ -11,8 +11,8 @@ use kvs_core::{
 use super::past::PastReader;
 use super::timeline::Timeline;
 use super::{Comparison, Moment, Source, View};
-use crate::storage::caller::Caller;
-use crate::storage::store::{Column, OwnedRow, Read, Row, RowIterator, StoreError, rows};
+use crate::caller::Caller;
+use crate::store::{Column, OwnedRow, Read, Row, RowIterator, StoreError, rows};
 
 /// What a read of the past may lack.
 #[derive(Debug, Default, PartialEq, Eq)]

@@ -6,8 +6,8 @@ use kvs_core::{Head, Prefix, RecordId, Timestamp, UnixMillis, VersionId};
 
 use super::timeline::Timeline;
 use super::{RecordPosition, View};
-use crate::storage::local;
-use crate::storage::store::StoreError;
+use crate::local;
+use crate::store::StoreError;
 
 /// The latest versions that were found so far.
 #[derive(Debug)]

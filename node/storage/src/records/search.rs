@@ -7,7 +7,7 @@ use kvs_core::{Key, Kind, Prefix};
 use super::acl::ListAccess;
 use super::listing::{Child, Summary, own_row};
 use super::{Cursor, Page, View, decode, record_of};
-use crate::storage::store::{Column, StoreError};
+use crate::store::{Column, StoreError};
 
 /// Where a search continues.
 #[derive(Clone, Debug, PartialEq, Eq)]

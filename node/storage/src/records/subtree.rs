@@ -3,7 +3,7 @@
 use kvs_core::{Key, Kind, Prefix, RecordId};
 
 use super::{Page, View, head_of, record_of};
-use crate::storage::store::{Column, StoreError};
+use crate::store::{Column, StoreError};
 
 impl View<'_> {
     /// Up to `limit` keys below `key` that have a value, or metadata of their own, without a check of permissions. Each key

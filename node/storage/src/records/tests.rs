@@ -10,10 +10,10 @@ use proptest::prelude::*;
 use uuid::Uuid;
 
 use super::*;
-use crate::storage::local;
-use crate::storage::store::{Flush, MemoryStore};
-use crate::storage::writer::CommitObserver as _;
-use crate::storage::writer::{Applier, RevisionLimits, Write};
+use crate::local;
+use crate::store::{Flush, MemoryStore};
+use crate::writer::CommitObserver as _;
+use crate::writer::{Applier, RevisionLimits, Write};
 
 struct Fixture {
     store: MemoryStore,

@@ -5,7 +5,7 @@ use kvs_core::{Key, Kind};
 
 use super::acl::ListAccess;
 use super::{View, record_reusing, row_head};
-use crate::storage::store::{Column, StoreError};
+use crate::store::{Column, StoreError};
 
 /// The range of the rows that begin with `prefix`.
 pub fn range_of_prefix(prefix: Vec<u8>) -> (Vec<u8>, Vec<u8>) {

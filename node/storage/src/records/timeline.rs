@@ -3,7 +3,7 @@
 use kvs_core::{Kind, RecordId, Version};
 
 use super::{decode, record_of};
-use crate::storage::store::{Column, OwnedRow, Read, RowIterator, StoreError, rows};
+use crate::store::{Column, OwnedRow, Read, RowIterator, StoreError, rows};
 
 /// Reading this many rows is cheaper than seeking past them.
 const ROWS_BEFORE_SEEK: usize = 4;

@@ -12,8 +12,8 @@ use kvs_core::{
 use uuid::Uuid;
 
 use super::View;
-use crate::storage::store::StoreError;
-use crate::storage::writer::Write;
+use crate::store::StoreError;
+use crate::writer::Write;
 
 impl View<'_> {
     pub(super) fn is_withdrawn(&self, key: &Key, version: &Version) -> Result<bool, StoreError> {

@@ -123,7 +123,7 @@ const RANGE_BATCH: usize = 4_096;
 /// # Errors
 ///
 /// Batches written before the error stay written.
-pub(crate) fn delete_range<E: From<StoreError>>(
+pub fn delete_range<E: From<StoreError>>(
     store: &dyn Read,
     column: Column,
     (start, end): (&[u8], &[u8]),
@@ -150,7 +150,7 @@ pub(crate) fn delete_range<E: From<StoreError>>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::store::{Flush, MemoryStore, Store as _};
+    use crate::store::{Flush, MemoryStore, Store as _};
 
     #[test]
     fn a_range_is_deleted_in_batches_and_its_neighbours_stay() {

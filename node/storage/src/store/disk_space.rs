@@ -40,7 +40,7 @@ impl DiskSpace {
 }
 
 /// Bytes on the disk of an existing directory that a process without privileges can use.
-pub(crate) fn free_space(directory: &Path) -> io::Result<u64> {
+pub fn free_space(directory: &Path) -> io::Result<u64> {
     let stat = rustix::fs::statvfs(directory)?;
     Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
 }

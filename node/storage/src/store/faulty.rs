@@ -10,7 +10,7 @@ use super::{
 };
 
 #[derive(Debug, Default)]
-pub(crate) struct FaultyStore {
+pub struct FaultyStore {
     written: MemoryStore,
     /// What snapshots and cached reads see.
     visible: MemoryStore,
@@ -36,7 +36,7 @@ type WriteResult = Result<(), StoreError>;
 impl FaultyStore {
     /// A store whose writes return `results`, and then wait for more of them from the sender. The receiver gets a
     /// message whenever a write begins.
-    pub(crate) fn gated(
+    pub fn gated(
         results: impl IntoIterator<Item = WriteResult>,
     ) -> (Arc<Self>, Sender<WriteResult>, Receiver<()>) {
         let (sender, receiver) = mpsc::channel();
@@ -47,36 +47,36 @@ impl FaultyStore {
     }
 
     /// Reading this row fails from now on.
-    pub(crate) fn damage(&self, row: Vec<u8>) {
+    pub fn damage(&self, row: Vec<u8>) {
         *self.damaged_row.lock().unwrap() = Some(row);
     }
 
     /// Leaves half of the reserve free, or all of it.
-    pub(crate) fn set_disk_full(&self, full: bool) {
+    pub fn set_disk_full(&self, full: bool) {
         self.disk_is_full.store(full, Ordering::SeqCst);
     }
 
     /// Snapshots and cached reads see no new writes from now on.
-    pub(crate) fn leave_readers_behind(&self) {
+    pub fn leave_readers_behind(&self) {
         self.readers_are_behind.store(true, Ordering::SeqCst);
     }
 
-    pub(crate) fn panic_at_the_next_write(&self) {
+    pub fn panic_at_the_next_write(&self) {
         self.panics.store(true, Ordering::SeqCst);
     }
 
     /// Reports from now on that the store must be reopened.
-    pub(crate) fn fail(&self) {
+    pub fn fail(&self) {
         self.failed.store(true, Ordering::SeqCst);
     }
 
     /// The next `count` syncs fail.
-    pub(crate) fn fail_syncs(&self, count: usize) {
+    pub fn fail_syncs(&self, count: usize) {
         self.syncs_to_fail.store(count, Ordering::SeqCst);
     }
 
     /// Number of successful syncs.
-    pub(crate) fn syncs(&self) -> usize {
+    pub fn syncs(&self) -> usize {
         self.syncs.load(Ordering::SeqCst)
     }
 }

@@ -33,7 +33,7 @@ use super::{
     Batch, Cached, Change, Column, DiskSpace, Flush, OpenError, OwnedRow, Read, Row, RowIterator,
     RowList, Store, StoreError, wal,
 };
-use crate::storage::note;
+use crate::note;
 
 /// The folder of RocksDB's files in the data directory.
 const FOLDER: &str = "store";

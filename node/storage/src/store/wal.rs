@@ -148,9 +148,7 @@ fn is_zero(bytes: &[u8]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::store::{
-        Batch, Column, Flush, Read as _, RocksOptions, RocksStore, Store as _,
-    };
+    use crate::store::{Batch, Column, Flush, Read as _, RocksOptions, RocksStore, Store as _};
 
     /// Writes rows of these sizes to a new store, one batch each, and returns its log.
     fn written(sizes: &[usize]) -> (tempfile::TempDir, PathBuf) {

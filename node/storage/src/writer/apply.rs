@@ -42,11 +42,9 @@ pub use scrub::{ScrubPosition, Scrubbed};
 
 use self::erasure::Eraser;
 use self::staging::Current;
-use crate::storage::audit_log::{Appender, AuditEvent, EntryContent};
-use crate::storage::local::{self, InitialState, LocalState};
-use crate::storage::store::{
-    Batch, Column, DiskSpace, Flush, OwnedRow, Read, Store, StoreError, rows,
-};
+use crate::audit_log::{Appender, AuditEvent, EntryContent};
+use crate::local::{self, InitialState, LocalState};
+use crate::store::{Batch, Column, DiskSpace, Flush, OwnedRow, Read, Store, StoreError, rows};
 
 /// How far ahead the clock's floor is written, so that not every group has to write it.
 const CLOCK_STEP: Duration = Duration::from_secs(1);

@@ -11,7 +11,7 @@ use tokio::sync::futures::Notified;
 use super::{AcceptedVersion, Outcome};
 
 /// Size of the versions that are kept beside the last commit. Nodes further behind read
-/// [`Column::Log`](crate::storage::store::Column::Log).
+/// [`Column::Log`](crate::store::Column::Log).
 const KEPT_BYTES: u64 = 8 << 20;
 
 /// The end of this node's own log, in commit order and without gaps.

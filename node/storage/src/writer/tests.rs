@@ -10,9 +10,9 @@ use uuid::Uuid;
 
 use super::worker::PURGE_STEP;
 use super::*;
-use crate::storage::local;
-use crate::storage::store::rows::local::CLOCK;
-use crate::storage::store::{Column, FaultyStore, MemoryStore, Read as _};
+use crate::local;
+use crate::store::rows::local::CLOCK;
+use crate::store::{Column, FaultyStore, MemoryStore, Read as _};
 
 impl Writer {
     async fn submit(&self, writes: Vec<Write>) -> Result<Vec<WriteResult>, SubmitError> {

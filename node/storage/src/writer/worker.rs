@@ -20,9 +20,9 @@ use super::{
     Applier, AtomicResult, Durability, Outcome, Pruning, ScrubPosition, Scrubbed, Write,
     WriteError, WriteResult, WriterMetrics, WriterParts,
 };
-use crate::storage::audit_log::AuditEvent;
-use crate::storage::local::InitialState;
-use crate::storage::store::{Batch, DiskSpace, Flush, OwnedRow, StoreError};
+use crate::audit_log::AuditEvent;
+use crate::local::InitialState;
+use crate::store::{Batch, DiskSpace, Flush, OwnedRow, StoreError};
 
 /// A group with this many writes takes no more.
 const GROUP_WRITES: usize = 1_024;
@@ -85,7 +85,7 @@ pub(super) type PurgeReply = Result<(u64, Option<Vec<u8>>), StoreError>;
 pub(super) struct Submission {
     pub(super) writes: Vec<Write>,
     pub(super) author: Subject,
-    /// Rows of [`Column::Local`](crate::storage::store::Column::Local).
+    /// Rows of [`Column::Local`](crate::store::Column::Local).
     pub(super) local_rows: Vec<OwnedRow>,
     /// Events for the tamper-evident log. The writes themselves are logged anyway.
     pub(super) events: Vec<AuditEvent>,

@@ -14,6 +14,7 @@ use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use kvs_core::json::JsonError;
 use kvs_core::value::{ContentType, Value};
 use kvs_core::{Body, UnixMillis, Version, VersionId};
+use kvs_storage::writer::Receipt;
 use uuid::Uuid;
 
 use super::json_body::{essence, is_form, refuse_encoded};
@@ -22,7 +23,6 @@ use super::{condition, short_bytes, validators};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::Error;
 use crate::operations::values::{self, offload_if_large};
-use crate::storage::writer::Receipt;
 
 /// The value in the body of a request.
 pub(crate) async fn from_request(call: &Call) -> Result<Value, Problem> {

@@ -5,14 +5,14 @@ use http::{Method, Uri};
 use kvs_core::audit::{Event, Outcome, Subject};
 use kvs_core::rate_limit::RateLimitStatus;
 use kvs_core::{Key, Right};
+use kvs_runtime::node::Node;
+use kvs_storage::audit_log::AuditEvent;
+use kvs_storage::caller::Caller;
 
 use crate::http::route::RequestPath;
 use crate::http::{Access, HandlerResult, Problem, Route};
-use crate::node::Node;
 use crate::operations::ClientAddress;
 use crate::operations::denial::{self, DeniedRequest};
-use crate::storage::audit_log::AuditEvent;
-use crate::storage::caller::Caller;
 
 /// A request as the audit log sees it, filled in while the request is handled.
 #[derive(Debug)]

@@ -8,17 +8,17 @@ use http::{HeaderMap, Uri};
 use kvs_core::access::AccessSettings;
 use kvs_core::token::TokenError;
 use kvs_core::{Key, Right, UnixMillis};
+use kvs_runtime::auth::expiring::Use;
+use kvs_runtime::auth::identities::Authenticated;
+use kvs_runtime::auth::jwt::Unverified;
+use kvs_runtime::auth::{self, AuthError};
+use kvs_runtime::node::Node;
+use kvs_storage::caller::{AuthenticatedUser, Caller, Certificate};
 
 use super::client_address::Transport;
 use super::{csrf, rate_limit};
-use crate::auth::expiring::Use;
-use crate::auth::identities::Authenticated;
-use crate::auth::jwt::Unverified;
-use crate::auth::{self, AuthError};
 use crate::http::{Access, Endpoint, Problem, Route};
-use crate::node::Node;
 use crate::operations::{ClientAddress, Denial, Error, scopes};
-use crate::storage::caller::{AuthenticatedUser, Caller, Certificate};
 
 /// What identifies the sender of a request.
 #[derive(Clone, Copy, Debug)]

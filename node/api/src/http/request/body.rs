@@ -4,11 +4,11 @@ use axum::body::{Body, HttpBody as _};
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt as _;
 use kvs_edge::message::transfer_time;
+use kvs_runtime::node::Node;
+use kvs_storage::caller::Caller;
 
 use crate::http::{BodyRule, Problem};
-use crate::node::Node;
 use crate::operations::Error;
-use crate::storage::caller::Caller;
 
 /// Reads the body, unless the route ignores it.
 pub(super) async fn read_in_time(

@@ -4,6 +4,8 @@ use http::HeaderMap;
 use http::request::Parts;
 use kvs_core::session::Needed;
 use kvs_core::token::TokenError;
+use kvs_runtime::node::Node;
+use kvs_storage::caller::Caller;
 
 use super::audit_context::AuditContext;
 use super::auth::{self, RequestCredentials};
@@ -12,9 +14,7 @@ use super::session::{RequestSession, is_of_node, overwrites, reads_value};
 use crate::http::route::{RequestPath, Target};
 use crate::http::routes::consul;
 use crate::http::{Access, App, Problem, Route};
-use crate::node::Node;
 use crate::operations::{Denial, Error};
-use crate::storage::caller::Caller;
 
 /// A request whose route is known.
 pub(super) struct RoutedRequest<'a> {

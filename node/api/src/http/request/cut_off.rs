@@ -3,8 +3,7 @@
 
 use http::{HeaderMap, HeaderName};
 use kvs_client::CUT_OFF_HEADER;
-
-use crate::node::Node;
+use kvs_runtime::node::Node;
 
 pub(crate) const CUT_OFF: HeaderName = HeaderName::from_static(CUT_OFF_HEADER);
 

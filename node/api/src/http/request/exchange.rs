@@ -7,6 +7,7 @@ use axum::body::{Body, HttpBody as _};
 use http::header::{CACHE_CONTROL, CONTENT_LENGTH};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Response};
+use kvs_runtime::node::Node;
 use kvs_system::time::monotonic;
 
 use super::audit_context::AuditContext;
@@ -17,7 +18,6 @@ use crate::http::app::SharedState;
 use crate::http::routes::changes::sse;
 use crate::http::routes::consul::{self, ConsulRequest};
 use crate::http::{App, HandlerResult, Problem};
-use crate::node::Node;
 
 /// What is kept of a request to finish its response, since the handler consumes the request itself.
 pub(super) struct Exchange {

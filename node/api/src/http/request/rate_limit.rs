@@ -1,18 +1,18 @@
-//! Applies the [`RateLimiter`](crate::auth::rate_limiter::RateLimiter) to requests: which are counted, their refusal (429) and
+//! Applies the [`RateLimiter`](kvs_runtime::auth::rate_limiter::RateLimiter) to requests: which are counted, their refusal (429) and
 //! the headers that report what is left.
 
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use kvs_core::rate_limit::RateLimitStatus;
+use kvs_runtime::auth::rate_limiter::RequestKind;
+use kvs_runtime::node::Node;
+use kvs_storage::caller::Caller;
 
 use super::client_address::Transport;
-use crate::auth::rate_limiter::RequestKind;
 use crate::http::handler::short_bytes::header_number;
 use crate::http::{Access, Problem, Route};
-use crate::node::Node;
 use crate::operations::rate_limit::{limit_key, too_many, whole_seconds};
 use crate::operations::{ClientAddress, Denial, Error};
-use crate::storage::caller::Caller;
 
 /// The most units that a caller can have.
 const LIMIT: HeaderName = HeaderName::from_static("ratelimit-limit");

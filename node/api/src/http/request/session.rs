@@ -7,13 +7,13 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use kvs_core::session::{ClientSession, Needed};
 use kvs_core::{Key, NodeId, Right};
+use kvs_runtime::node::Node;
 use utoipa::openapi::header::HeaderBuilder;
 use utoipa::openapi::{Header, RefOr};
 
 use crate::http::handler::condition;
 use crate::http::openapi::describe::{Description, text, text_like};
 use crate::http::{Access, Endpoint, Problem, Route};
-use crate::node::Node;
 use crate::operations::Error;
 use crate::operations::session::SessionState;
 

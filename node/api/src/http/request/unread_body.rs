@@ -15,10 +15,9 @@ use http::header::{CONNECTION, EXPECT};
 use http::request::Parts;
 use http::{HeaderValue, Response, StatusCode, Version};
 use http_body_util::BodyExt as _;
+use kvs_runtime::node::Node;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
-
-use crate::node::Node;
 
 /// The most that is read before the response is sent, so that the connection can be reused.
 const SHORT_BODY: u64 = 64 << 10;

@@ -9,12 +9,12 @@ pub(crate) mod users;
 use kvs_client::Page;
 use kvs_core::ScopeSet;
 use kvs_core::account::Name;
+use kvs_runtime::node::accounts::{AccountAdmin, AccountError};
+use kvs_storage::records::Cursor;
 
 use crate::http::handler::query::Query;
 use crate::http::{Call, Problem};
-use crate::node::accounts::{AccountAdmin, AccountError};
 use crate::operations::Error;
-use crate::storage::records::Cursor;
 
 /// The name or ID of the last item on a page.
 struct NameCursor(String);

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use kvs_client::{Change as ChangeView, JSON_CONTENT_TYPE, Page as PageView};
 use kvs_core::{Prefix, UnixMillis};
+use kvs_storage::records::TimeRange;
 use utoipa::openapi::RefOr;
 use utoipa::openapi::schema::{ArrayBuilder, Schema};
 
@@ -26,7 +27,6 @@ use crate::http::openapi::describe::{
     Description, count, one_of, reference, response_with, switch, text, text_like,
 };
 use crate::http::{Call, HandlerResult, Problem};
-use crate::storage::records::TimeRange;
 
 const LONGEST_WAIT: kvs_config::Duration = kvs_config::Duration::minutes(10);
 

@@ -8,9 +8,9 @@ use kvs_client::{Member, Members};
 use kvs_core::engine::{PeerReplication, ReplicationStatus};
 use kvs_core::failure_detector::Liveness;
 use kvs_network::failure_detector::KnownNode;
+use kvs_runtime::cluster::StoreSummary;
+use kvs_runtime::database::ReadError;
 
-use crate::cluster::StoreSummary;
-use crate::database::ReadError;
 use crate::http::handler::response::json;
 use crate::http::openapi::describe::Description;
 use crate::http::{Call, HandlerResult};

@@ -20,6 +20,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Response};
 use kvs_config::Settings;
 use kvs_core::Right;
 use kvs_core::consul::KeyPath;
+use kvs_runtime::node::Node;
 use tokio::time::Instant;
 
 use self::answer::{Answer, Form, Selection};
@@ -29,7 +30,6 @@ pub(crate) use self::watches::Watches;
 use crate::http::handler::query::Query;
 use crate::http::handler::short_bytes::header_number;
 use crate::http::{Call, HandlerResult, Problem, Route};
-use crate::node::Node;
 use crate::operations::absence::{self, Doubt};
 use crate::operations::{Error, denial, scopes};
 

@@ -6,6 +6,7 @@ use kvs_client::{
     Page, RefusedChange,
 };
 use kvs_core::Prefix;
+use kvs_storage::records::Cursor as _;
 use utoipa::openapi::schema::{AdditionalProperties, ObjectBuilder};
 
 use super::keys::batch::parse;
@@ -17,7 +18,6 @@ use crate::operations::deployment::deploy::{Deployed, Request};
 use crate::operations::deployment::list::{self, Listing, Position};
 use crate::operations::deployment::{delivery, state};
 use crate::operations::values::offload_if_large;
-use crate::storage::records::Cursor as _;
 
 pub(crate) async fn deploy(mut call: Call, prefix: Prefix) -> HandlerResult {
     let acks = acks::take(&mut call)?;

@@ -10,6 +10,7 @@ pub(crate) mod rollback;
 use http::StatusCode;
 use kvs_client::{self as api, Page, RestoreRequest, RevisionOp, full};
 use kvs_core::{Absence, Body, Key, Superseded, Timestamp, UnixMillis, UserId, Version, VersionId};
+use kvs_storage::records::{Cursor, Revision};
 use uuid::Uuid;
 
 use super::keys::kv;
@@ -19,7 +20,6 @@ use crate::http::handler::{acks, condition, json_body, value};
 use crate::http::openapi::describe::{AFTER, Description, count, text};
 use crate::http::{Call, HandlerResult};
 use crate::operations::{Error, denial, history};
-use crate::storage::records::{Cursor, Revision};
 
 /// `GET /kv/{key}/_history`.
 pub(crate) async fn list(mut call: Call, key: Key) -> HandlerResult {

@@ -16,19 +16,19 @@ use kvs_client::{ErrorCode, RelayAnswer, RelayRequest};
 use kvs_core::audit::{Event, Outcome, Subject};
 use kvs_core::{NodeId, Right};
 use kvs_network::peer::{ErrorReply, PeerCaller, PeerHandler, PeerReply, PeerRole, PeerRoute};
+use kvs_runtime::cluster::peer_api::{json, malformed, parse};
+use kvs_runtime::node::Node;
+use kvs_runtime::node::problems::Stops;
+use kvs_storage::audit_log::AuditEvent;
+use kvs_storage::local::kept;
 use serde_json::Value;
 use uuid::Uuid;
 
 use super::node::health;
-use crate::cluster::peer_api::{json, malformed, parse};
 use crate::http::app::SharedState;
 use crate::http::{App, respond};
-use crate::node::Node;
-use crate::node::problems::Stops;
 use crate::operations::cluster::{begin_drain, begin_leave, forget_member};
 use crate::operations::{Error, NotForgotten};
-use crate::storage::audit_log::AuditEvent;
-use crate::storage::local::kept;
 
 /// Answers the operator as long as the node runs.
 #[derive(Debug)]

@@ -18,6 +18,7 @@ use hyper::{Request, Version};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use kvs_config::Settings;
+use kvs_storage::caller::Certificate;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
@@ -33,8 +34,6 @@ use super::Tls;
 use super::socket::{Socket, UnreadBytes};
 use crate::http::App;
 use kvs_system::listener::Tracked;
-
-use crate::storage::caller::Certificate;
 
 /// Bytes for the request line besides the headers: percent-encoded, a key has up to 3 KiB, and a cursor as much again.
 const REQUEST_LINE: usize = 16 << 10;

@@ -7,6 +7,9 @@ mod refusals;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use kvs_runtime::node::loaded::{FileSet, Loaded};
+use kvs_runtime::node::{Node, expiry};
+use kvs_storage::caller::Certificate;
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
 use tokio::sync::watch;
@@ -15,9 +18,6 @@ use tokio_util::sync::CancellationToken;
 
 pub use self::files::TlsError;
 use self::refusals::Refusals;
-use crate::node::loaded::{FileSet, Loaded};
-use crate::node::{Node, expiry};
-use crate::storage::caller::Certificate;
 
 /// How often to check whether the files have changed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);

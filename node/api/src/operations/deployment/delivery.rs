@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use kvs_client::{Delivery, NodeDelivery};
 use kvs_core::{NodeId, Prefix, Right};
+use kvs_runtime::database::deployments::DeployedPrefix;
+use kvs_storage::records::deployments::StoredEntry;
 
 use super::{checked_prefix, describe, edges, find, read};
-use crate::database::deployments::DeployedPrefix;
 use crate::operations::{Context, Error};
-use crate::storage::records::deployments::StoredEntry;
 
 /// The delivery of a deployment, by default of the current one. `verifies` also compares the keys with the current one.
 pub(crate) async fn status(

@@ -4,17 +4,17 @@ use std::time::Duration;
 
 use kvs_client::{ChangeAction, Deployment, DeploymentChange, DeploymentRequest, DeploymentState};
 use kvs_core::{Command, Condition, Format, Key, Prefix, Right, Timestamp, UnixMillis};
+use kvs_runtime::database::deployments::DeployedPrefix;
+use kvs_storage::local;
+use kvs_storage::records::deployments::{Current, DeploymentRecords, Entry, StoredEntry};
+use kvs_storage::writer::Write;
 
 use super::plan::{Plan, Restore, Source, Step};
 use super::{Room, check_id, check_may_manage, checked_prefix, describe, find, read, write_record};
-use crate::database::deployments::DeployedPrefix;
 use crate::operations::acks::{AckParameters, Acks};
 use crate::operations::values::new_version_id;
 use crate::operations::write::{self, Atomic, key_of};
 use crate::operations::{Context, Error, history};
-use crate::storage::local;
-use crate::storage::records::deployments::{Current, DeploymentRecords, Entry, StoredEntry};
-use crate::storage::writer::Write;
 
 const MAX_MESSAGE_BYTES: usize = 1_000;
 const MAX_COMMIT_BYTES: usize = 100;

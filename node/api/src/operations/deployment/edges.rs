@@ -5,11 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use kvs_client::EdgeDelivery;
 use kvs_core::Key;
 use kvs_edge::overlap;
-
-use crate::database::deployments::DeployedPrefix;
-use crate::node::Node;
-use crate::node::edge::ListedEdge;
-use crate::storage::records::deployments::StoredEntry;
+use kvs_runtime::database::deployments::DeployedPrefix;
+use kvs_runtime::node::Node;
+use kvs_runtime::node::edge::ListedEdge;
+use kvs_storage::records::deployments::StoredEntry;
 
 /// `list` has the deployments of the prefix, newest first. An edge is delivered if it has confirmed a `sufficient` one.
 pub(super) fn deliveries(

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 
 use kvs_client::{ChangeAction, Deployment, DeploymentChange, DeploymentDetails, Page};
 use kvs_core::{Key, Prefix, RecordId, Right, UnixMillis};
+use kvs_storage::records::deployments::ChangedKey;
+use kvs_storage::records::{Cursor, View};
 
 use super::{Room, checked_prefix, describe, find, read, revert};
 use crate::operations::{Context, Error, scopes};
-use crate::storage::records::deployments::ChangedKey;
-use crate::storage::records::{Cursor, View};
 
 /// The place of a deployment in a list: its time, prefix and id.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use kvs_client::ChangeAction;
 use kvs_core::{Body, Condition, Key, NodeId, Prefix, Timestamp, UnixMillis, Version};
+use kvs_storage::records::deployments::{ChangedKey, StoredEntry};
+use kvs_storage::records::{Content, ContentHash, Moment, Present, View};
 
 use super::{find, revert};
 use crate::operations::write::{Change, Intent};
 use crate::operations::{Denial, Error};
-use crate::storage::records::deployments::{ChangedKey, StoredEntry};
-use crate::storage::records::{Content, ContentHash, Moment, Present, View};
 
 /// Where the changes of a deployment come from.
 pub(super) enum Source {

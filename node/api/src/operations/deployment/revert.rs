@@ -6,13 +6,13 @@ use kvs_client::{ChangeAction, DeploymentState, MAX_ATOMIC_BYTES, MAX_ATOMIC_KEY
 use kvs_core::{
     Body, Condition, Expiry, Key, Kind, Prefix, RecordId, UnixMillis, Version, VersionId, consul,
 };
+use kvs_storage::records::deployments::{ChangedKey, StoredEntry};
+use kvs_storage::records::{Moment, RecordPosition, Source, View};
+use kvs_storage::store::StoreError;
 
 use super::plan::Wanted;
 use crate::operations::Error;
 use crate::operations::write::{Atomic, Change, Intent, Purpose};
-use crate::storage::records::deployments::{ChangedKey, StoredEntry};
-use crate::storage::records::{Moment, RecordPosition, Source, View};
-use crate::storage::store::StoreError;
 
 /// The most keys that an error names.
 const NAMED_KEYS: usize = 10;

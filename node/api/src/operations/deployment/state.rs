@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use kvs_client::{Deployment, DeploymentState};
 use kvs_core::{Condition, Key, Prefix, Right};
+use kvs_storage::records::deployments::{Current, DeploymentRecords, StoredEntry};
+use kvs_storage::writer::Write;
 
 use super::{check_may_manage, checked_prefix, describe, find, read, write_record};
 use crate::operations::write::Atomic;
 use crate::operations::{Context, Error};
-use crate::storage::records::deployments::{Current, DeploymentRecords, StoredEntry};
-use crate::storage::writer::Write;
 
 pub(crate) async fn set(
     context: &Context,

@@ -8,16 +8,16 @@ use kvs_core::{Key, Right, UserId, Version};
 use kvs_edge::message::Entry;
 use kvs_edge::receipt::Receipt;
 use kvs_edge::{is_within, overlap, stamp};
+use kvs_runtime::database::edges::Received;
+use kvs_runtime::database::edges::terms::Terms;
+use kvs_runtime::node::accounts::has_edge_token;
+use kvs_storage::caller::Caller;
+use kvs_storage::records::{Change, ChangesCursor, Operation, mirrored};
 use tokio::sync::OwnedMutexGuard;
 
 use super::terms::known;
-use crate::database::edges::Received;
-use crate::database::edges::terms::Terms;
-use crate::node::accounts::has_edge_token;
 use crate::operations::write::check_disk;
 use crate::operations::{Context, Error, key_access, scopes};
-use crate::storage::caller::Caller;
-use crate::storage::records::{Change, ChangesCursor, Operation, mirrored};
 
 /// A change as the log has it.
 pub(crate) type Logged = Change<ChangesCursor>;

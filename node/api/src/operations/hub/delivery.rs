@@ -6,12 +6,12 @@ use std::time::Duration;
 use kvs_edge::delivery::{Announcement, Confirmation, Deployed};
 use kvs_edge::message::Follow;
 use kvs_edge::overlap;
+use kvs_runtime::database::edges::terms::Terms;
+use kvs_runtime::node::Node;
 use tokio::sync::watch;
 
 use super::InvitedCaller;
 use super::terms::known;
-use crate::database::edges::terms::Terms;
-use crate::node::Node;
 
 /// How soon a deployment is checked again while a part of it may be missing. The pause doubles, since many edges may wait.
 const FIRST_CHECK: Duration = Duration::from_millis(50);

@@ -7,13 +7,13 @@ use kvs_core::account::{Name, Revoked, User};
 use kvs_core::{ScopeSet, UnixMillis, UserId};
 use kvs_edge::fleet::{Enrolment, Issued, NewEnrolment, matches};
 use kvs_edge::invitation::{Grant, NAME_PLACEHOLDER, hash_secret};
+use kvs_runtime::database::edges::terms::{EnrolmentTerms, Secret, Terms};
+use kvs_runtime::database::edges::{EdgeRecord, KnownEdges};
+use kvs_runtime::node::accounts::{AccountAdmin, AccountError};
+use kvs_runtime::node::edge::check_route;
 use uuid::Uuid;
 
 use super::terms::{self, invalid, known};
-use crate::database::edges::terms::{EnrolmentTerms, Secret, Terms};
-use crate::database::edges::{EdgeRecord, KnownEdges};
-use crate::node::accounts::{AccountAdmin, AccountError};
-use crate::node::edge::check_route;
 use crate::operations::{Context, Error};
 
 const OPEN: &str = "open";

@@ -3,12 +3,12 @@
 use kvs_core::account::Name;
 use kvs_edge::fleet::{InvitedEdge, Issued, NewEdge};
 use kvs_edge::invitation::{Grant, hash_secret};
+use kvs_runtime::database::edges::EdgeRecord;
+use kvs_runtime::database::edges::terms::{Secret, Terms};
+use kvs_runtime::node::accounts::AccountAdmin;
+use kvs_runtime::node::edge::check_route;
 
 use super::terms::{self, invalid, known};
-use crate::database::edges::EdgeRecord;
-use crate::database::edges::terms::{Secret, Terms};
-use crate::node::accounts::AccountAdmin;
-use crate::node::edge::check_route;
 use crate::operations::{Context, Error};
 
 /// Creates the edge, or replaces its prefixes. Unlike an update, this takes a pushed prefix away at once, which is the way

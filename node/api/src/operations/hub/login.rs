@@ -9,12 +9,14 @@ use std::time::Duration;
 use kvs_core::account::{Name, Revoked, User};
 use kvs_edge::invitation::hash_secret;
 use kvs_edge::message::{LoggedIn, Login};
+use kvs_runtime::database::edges::EdgeRecord;
+use kvs_runtime::database::edges::terms::Secret;
+use kvs_runtime::node::accounts::{
+    AccountAdmin, CreatedToken, EDGE_TOKEN_LIFETIME, has_edge_token,
+};
 
 use super::terms::{self, invalid, known};
 use super::{InvitedCaller, enrolment};
-use crate::database::edges::EdgeRecord;
-use crate::database::edges::terms::Secret;
-use crate::node::accounts::{AccountAdmin, CreatedToken, EDGE_TOKEN_LIFETIME, has_edge_token};
 use crate::operations::write::check_writable;
 use crate::operations::{Context, Error};
 

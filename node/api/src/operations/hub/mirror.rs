@@ -7,15 +7,15 @@ use kvs_core::{Command, Condition, ContentType, Key, Version};
 use kvs_edge::digest::{Digest, ScanLimit};
 use kvs_edge::is_within;
 use kvs_edge::message::{Changes, Differences, Entry, MAX_KEYS, Outcome, Push, Range, Response};
+use kvs_runtime::database::edges::EdgeRecord;
+use kvs_storage::records::Operation;
+use kvs_storage::records::mirrored::{self, RowRange};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::InvitedCaller;
 use super::access::Logged;
-use crate::database::edges::EdgeRecord;
 use crate::operations::write::{self, Change, Checked, Intent, Purpose, check_writable};
 use crate::operations::{Error, values};
-use crate::storage::records::Operation;
-use crate::storage::records::mirrored::{self, RowRange};
 
 /// An answer ends with the value that makes its values reach this size.
 pub(crate) const ANSWER_BYTES: usize = 256 << 10;

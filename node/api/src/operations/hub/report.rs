@@ -4,11 +4,11 @@ use kvs_edge::invitation::Grant;
 use kvs_edge::message::{Assignment, Contact, Known, Profile, Report, Welcome};
 use kvs_edge::mirror::Fault;
 use kvs_edge::status::MAX_EVENTS;
+use kvs_runtime::database::edges::{EdgeRecord, Received, StoredReport};
+use kvs_runtime::node::accounts::AccountAdmin;
 
 use super::terms::{self, known};
 use super::{InvitedCaller, delivery, login};
-use crate::database::edges::{EdgeRecord, Received, StoredReport};
-use crate::node::accounts::AccountAdmin;
 use crate::operations::Error;
 
 /// An edge may be stolen, and every node keeps the reports in memory.

@@ -7,12 +7,12 @@ use kvs_edge::fleet::{Issued, Owners, Route};
 use kvs_edge::invitation::{Grant, derive_secret};
 use kvs_edge::message::Range;
 use kvs_edge::overlap;
+use kvs_runtime::database::edges::terms::Terms;
+use kvs_runtime::database::edges::{EdgeRecord, KnownEdges};
+use kvs_storage::caller::Caller;
+use kvs_storage::records::mirrored::RowRange;
 
-use crate::database::edges::terms::Terms;
-use crate::database::edges::{EdgeRecord, KnownEdges};
 use crate::operations::{Context, Error};
-use crate::storage::caller::Caller;
-use crate::storage::records::mirrored::RowRange;
 
 pub(super) fn invalid(error: impl std::fmt::Display) -> Error {
     Error::Content(error.to_string())

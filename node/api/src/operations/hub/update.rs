@@ -6,13 +6,13 @@ use kvs_core::ScopeSet;
 use kvs_core::account::User;
 use kvs_edge::fleet::{EdgeUpdate, Route, UpdatedEdge, UpdatedEdges, matches};
 use kvs_edge::invitation::{Grant, MAX_PREFIXES, NAME_PLACEHOLDER};
+use kvs_runtime::database::edges::EdgeRecord;
+use kvs_runtime::database::edges::terms::{EnrolmentTerms, StoredRoute, Terms};
+use kvs_runtime::node::accounts::{AccountAdmin, UserChange};
+use kvs_runtime::node::edge::check_route;
 
 use super::enrolment::widest_scopes;
 use super::terms::{self, invalid, known};
-use crate::database::edges::EdgeRecord;
-use crate::database::edges::terms::{EnrolmentTerms, StoredRoute, Terms};
-use crate::node::accounts::{AccountAdmin, UserChange};
-use crate::node::edge::check_route;
 use crate::operations::{Context, Error};
 
 /// So many edges are changed together. Each commit wakes all edges that wait for changes.

@@ -8,10 +8,10 @@ use kvs_core::store_merge::provenance::{Provenance, merge_again};
 use kvs_core::store_merge::{MergeBatch, MergeContext, MergeStep, Offer, Withheld, is_merged};
 use kvs_core::wire::VersionError;
 use kvs_core::{Body, Key, Kind, Meta, RecordId, Timestamp, UnixMillis, Version, VersionId};
+use kvs_storage::records::View;
+use kvs_storage::store::{Column, StoreError, rows};
 
 use crate::operations::values::new_version_id;
-use crate::storage::records::View;
-use crate::storage::store::{Column, StoreError, rows};
 
 /// A decoded [`Offer`].
 pub(super) struct Offered {

@@ -2,10 +2,10 @@
 
 use kvs_client::{RollbackAction as Action, RollbackItem};
 use kvs_core::{Condition, Expiry, Key, Kind, UnixMillis, UserId, Version, consul};
+use kvs_storage::records::Comparison;
 
 use crate::operations::write::{Change, Checked, Intent, Purpose, prepare};
 use crate::operations::{Context, Error, metadata};
-use crate::storage::records::Comparison;
 
 pub(super) struct Step {
     pub(super) item: RollbackItem,

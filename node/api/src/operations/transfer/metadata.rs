@@ -15,12 +15,12 @@ use kvs_core::access::{Action, GoverningMetadata, Reason};
 use kvs_core::decide::{Condition, Expiry};
 use kvs_core::fields::{self, Edited, Field};
 use kvs_core::{Body, Command, GroupId, Head, Key, Kind, Meta, RecordId, UserId, Version};
+use kvs_storage::records::{AclContext, Page};
 
 use super::{Pass, Transfer, is_at_or_below, renamed};
 use crate::operations::values::new_version_id;
 use crate::operations::write::{Checked, repeat};
 use crate::operations::{Error, key_access};
-use crate::storage::records::{AclContext, Page};
 
 /// An old key and its new name, with what governs them.
 struct Pair<'a> {

@@ -1,8 +1,7 @@
 //! Where a copy or move continues.
 
 use kvs_core::Key;
-
-use crate::storage::records::Cursor;
+use kvs_storage::records::Cursor;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {

@@ -2,6 +2,8 @@
 
 use kvs_core::decide::{Condition, Expiry};
 use kvs_core::{Absence, Body, Key, Kind, Version, consul};
+use kvs_storage::caller::Caller;
+use kvs_storage::records::{Entry, Page, View};
 
 use super::{Pass, Transfer};
 use crate::operations::acks::Acks;
@@ -9,8 +11,6 @@ use crate::operations::write::{
     Change, Checked, Intent, Purpose, check_writable, prepare, repeat, submit,
 };
 use crate::operations::{Error, denial};
-use crate::storage::caller::Caller;
-use crate::storage::records::{Entry, Page, View};
 
 impl Transfer<'_> {
     /// A page of the old values that the caller may read.

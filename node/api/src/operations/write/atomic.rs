@@ -3,11 +3,11 @@
 use foldhash::{HashSet, HashSetExt as _};
 use kvs_client::{MAX_ATOMIC_BYTES, MAX_ATOMIC_KEYS};
 use kvs_core::{Body, Condition, RecordId};
+use kvs_storage::writer::{Aborted, Applied, MAX_REPLACED_BYTES, Receipt, Write, WriteError};
 
 use super::commit::{is_outdated, outcome};
 use super::{Change, Intent, check_writable, prepare, read_ahead};
 use crate::operations::{Context, Error};
-use crate::storage::writer::{Aborted, Applied, MAX_REPLACED_BYTES, Receipt, Write, WriteError};
 
 /// Intents for different keys, within the limits of an atomic write.
 pub(crate) struct Atomic(Vec<Intent>);

@@ -3,11 +3,11 @@
 use foldhash::{HashSet, HashSetExt as _};
 use futures_util::TryFutureExt as _;
 use kvs_core::{Key, RecordId, Rejection};
+use kvs_runtime::database::Attempts;
+use kvs_storage::writer::{Applied, Receipt, Write, WriteError, WriteResult};
 
 use super::{Checked, Intent, check_writable, prepare, read_ahead};
-use crate::database::Attempts;
 use crate::operations::{Context, Error};
-use crate::storage::writer::{Applied, Receipt, Write, WriteError, WriteResult};
 
 type Outcome = Result<Receipt, Error>;
 

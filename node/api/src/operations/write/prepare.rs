@@ -2,12 +2,12 @@
 
 use kvs_core::access::Action;
 use kvs_core::{Body, Command, Condition, Expiry, Kind, PermissionGuard, RecordId, Right};
+use kvs_storage::writer::Write;
 
 use super::patch::patched;
 use super::{Change, Intent, Purpose};
 use crate::operations::key_access::{self, RestoredRevision, WriteNeeds};
 use crate::operations::{Context, Error, absence, schemas, values};
-use crate::storage::writer::Write;
 
 /// A write that its caller may make, and whose value meets the schemas of its key.
 pub(crate) struct Checked {

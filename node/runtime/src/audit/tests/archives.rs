@@ -1,13 +1,13 @@
 //! Archived entries.
 
 use kvs_core::audit::{Tampered, tree};
-
-use super::*;
-use crate::storage::audit_log::HeadRequest;
-use crate::storage::audit_log::archive::{
+use kvs_storage::audit_log::HeadRequest;
+use kvs_storage::audit_log::archive::{
     Archive, ArchiveError, AuditArchives, Part, SignedHeadWithKey,
 };
-use crate::storage::store::MemoryStore;
+use kvs_storage::store::MemoryStore;
+
+use super::*;
 
 /// A log of 1,200 entries, the first 768 of which are in three archives.
 async fn archived() -> Site {

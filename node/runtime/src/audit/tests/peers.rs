@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use kvs_core::UnixMillis;
 use kvs_core::audit::TreeHead;
 use kvs_core::audit::tree::{self, SubtreeStore};
-
-use super::*;
-use crate::storage::audit_log::{
+use kvs_storage::audit_log::{
     HeadResponse, InvalidResponse, ObservedLog, Rewritten, verify_response,
 };
-use crate::storage::store::{MemoryStore, Store as _};
+use kvs_storage::store::{MemoryStore, Store as _};
+
+use super::*;
 
 const AT: UnixMillis = UnixMillis(9);
 

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use kvs_core::audit::tree;
+use kvs_storage::audit_log::archive::AuditArchives;
+use kvs_storage::audit_log::{HeadRequest, json, verify_response};
 
 use super::*;
 use crate::audit::peers::SentSizes;
-use crate::storage::audit_log::archive::AuditArchives;
-use crate::storage::audit_log::{HeadRequest, json, verify_response};
 
 /// Room for two archives of 256 entries.
 const TWO_ARCHIVES: Size = Size::kib(100);

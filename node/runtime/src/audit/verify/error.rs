@@ -4,10 +4,9 @@ use std::path::PathBuf;
 
 use kvs_core::NodeId;
 use kvs_core::audit::Tampered;
+use kvs_storage::audit_log::archive::ArchiveError;
+use kvs_storage::store::{OpenError, StoreError};
 use thiserror::Error;
-
-use crate::storage::audit_log::archive::ArchiveError;
-use crate::storage::store::{OpenError, StoreError};
 
 /// The first error in a log. Everything before it is intact.
 #[derive(Debug, Error)]

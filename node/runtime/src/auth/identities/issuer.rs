@@ -7,6 +7,7 @@ use kvs_config::{Kubernetes, OidcIssuer};
 use kvs_core::UnixMillis;
 use kvs_core::account::Name;
 use kvs_core::token::TokenError;
+use kvs_storage::caller::ExternalIdentity;
 use kvs_system::time::Clock;
 
 use super::claims::{Claims, IgnoredGroups, Mapping};
@@ -15,7 +16,6 @@ use super::keys::{KeyCache, KeySource};
 use super::review::TokenReview;
 use super::{Authenticated, CHECK_SIGNATURE_EVERY, ExternalAuthError, REVIEW_EVERY};
 use crate::auth::jwt::Unverified;
-use crate::storage::caller::ExternalIdentity;
 
 /// Begins the user name of each ServiceAccount.
 pub(super) const ACCOUNT: &str = "system:serviceaccount:";

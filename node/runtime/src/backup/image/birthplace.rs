@@ -8,14 +8,14 @@ use std::time::Duration;
 use kvs_config::Settings;
 use kvs_core::account::AccountPath;
 use kvs_core::{NodeId, UnixMillis, Version};
+use kvs_storage::local::{self, Identity};
+use kvs_storage::note;
+use kvs_storage::store::{Column, RocksStore, Store, StoreError, rows};
 use serde::{Deserialize, Serialize};
 
 use super::place::{self, Place};
 use crate::auth;
 use crate::cluster::replication::stored_members;
-use crate::storage::local::{self, Identity};
-use crate::storage::note;
-use crate::storage::store::{Column, RocksStore, Store, StoreError, rows};
 
 /// The first token lasts a day.
 const SHORT_LIFETIME: Duration = Duration::from_hours(25);

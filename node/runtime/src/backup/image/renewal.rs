@@ -12,15 +12,15 @@ use kvs_client::ClusterFile;
 use kvs_config::Settings;
 use kvs_core::digest::DigestKey;
 use kvs_core::{NodeId, UnixMillis};
+use kvs_storage::local::{self, kept};
+use kvs_storage::store::{Flush, RocksStore};
+use kvs_storage::writer::{Applier, RevisionLimits};
+use kvs_storage::{audit_log, digest};
 
 use super::birthplace;
 use crate::backup::restore::add_member;
 use crate::cluster::own_file_path;
 use crate::database::edges::{EdgeRecord, Edges};
-use crate::storage::local::{self, kept};
-use crate::storage::store::{Flush, RocksStore};
-use crate::storage::writer::{Applier, RevisionLimits};
-use crate::storage::{audit_log, digest};
 
 /// A file in the data directory that exists until the node has written a new `root-token`.
 pub const ROOT_TOKEN_DUE: &str = "root-token.due";

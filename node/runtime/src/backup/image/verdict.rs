@@ -4,15 +4,15 @@ use kvs_config::Settings;
 use kvs_core::account::{AccountPath, Revoked};
 use kvs_core::{UnixMillis, UserId};
 use kvs_edge::invitation::Invitation;
+use kvs_storage::local;
+use kvs_storage::local::cluster::expects_members;
+use kvs_storage::store::{Column, Store, StoreError, rows};
 
 use super::place;
 use crate::auth;
 use crate::cluster::own_file_path;
 use crate::cluster::replication::stored_members;
 use crate::database::edges::Edges;
-use crate::storage::local;
-use crate::storage::local::cluster::expects_members;
-use crate::storage::store::{Column, Store, StoreError, rows};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {

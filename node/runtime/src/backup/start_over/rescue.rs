@@ -10,12 +10,11 @@ use bytes::Bytes;
 use kvs_config::Settings;
 use kvs_core::store_merge::access::reveals;
 use kvs_core::{Body, Kind, Meta, RecordId, Timestamp, UnixMillis, Value, Version};
+use kvs_storage::records::{self, MetaKeys};
+use kvs_storage::store::{Column, Store, StoreError};
 use kvs_system::draft::{Draft, PRIVATE, Survives};
 use serde_json::json;
 use thiserror::Error;
-
-use crate::storage::records::{self, MetaKeys};
-use crate::storage::store::{Column, Store, StoreError};
 
 /// The export failed. The store is unchanged.
 #[derive(Debug, Error)]
@@ -108,12 +107,12 @@ mod tests {
     use std::path::Path;
 
     use kvs_core::{Command, ContentType, HybridClock, Key, VersionId};
+    use kvs_storage::local;
+    use kvs_storage::store::{Flush, MemoryStore};
+    use kvs_storage::writer::{Applier, RevisionLimits, Write};
     use uuid::Uuid;
 
     use super::*;
-    use crate::storage::local;
-    use crate::storage::store::{Flush, MemoryStore};
-    use crate::storage::writer::{Applier, RevisionLimits, Write};
 
     fn put(key: &str, content_type: ContentType, bytes: &'static [u8]) -> Write {
         let value = Value::plain(content_type, Bytes::from_static(bytes));

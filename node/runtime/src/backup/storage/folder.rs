@@ -5,11 +5,11 @@ use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
+use kvs_storage::store::free_space;
 use kvs_system::draft::{Draft, Survives};
 use tokio_util::sync::CancellationToken;
 
 use super::{BackupStorage, BackupStorageError, Stored, is_name};
-use crate::storage::store::free_space;
 
 /// Unfinished files have names that begin with a dot and end with this.
 const PARTIAL: &str = ".partial";

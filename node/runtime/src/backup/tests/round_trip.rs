@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use kvs_storage::store::{Column, Read as _, RocksStore, rows};
 use tokio_util::task::TaskTracker;
 
 use super::*;
-use crate::storage::store::{Column, Read as _, RocksStore, rows};
 
 /// All rows with values in a store.
 fn values(data_dir: &Path) -> BTreeMap<Vec<u8>, Vec<u8>> {
-    let store = RocksStore::open(data_dir, &crate::storage::store::RocksOptions::SMALL).unwrap();
+    let store = RocksStore::open(data_dir, &kvs_storage::store::RocksOptions::SMALL).unwrap();
     let mut data = store.scan(Column::Data, &[], &[0xff]);
     let mut values = BTreeMap::new();
     while let Some((row, value)) = data.next().unwrap() {
@@ -98,7 +98,7 @@ async fn every_row_is_restored_and_the_node_is_a_new_one() {
     let root = eventually("the tree is rebuilt", || node.database().digest().root()).await;
     assert_eq!(node.database().identity().node, restored.node);
     assert_eq!(node.database().identity().cluster, Some(restored.cluster));
-    let derived = crate::storage::digest::derive(
+    let derived = kvs_storage::digest::derive(
         node.database().store(),
         &node.database().identity().digest_key,
     )
@@ -150,9 +150,9 @@ async fn a_backup_has_no_private_rows_of_the_node() {
     let running = home.start();
     put(&running.node, "a", "1").await;
     let secret = b"sealed-key-planted-by-a-test";
-    let mut batch = crate::storage::store::Batch::default();
+    let mut batch = kvs_storage::store::Batch::default();
     batch.put(Column::Local, b"sealed", secret);
-    running.node.database().store().write(&batch, crate::storage::store::Flush::Synced).unwrap();
+    running.node.database().store().write(&batch, kvs_storage::store::Flush::Synced).unwrap();
     let made = back_up(&running.node).await;
     running.stop().await.unwrap();
 

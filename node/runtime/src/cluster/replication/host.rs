@@ -16,16 +16,16 @@ use kvs_core::{
     Body, Command, ContentType, Format, KeyError, Kind, RecordId, Timestamp, UnixMillis, Value,
     Version, VersionId,
 };
+use kvs_storage::digest::Digest;
+use kvs_storage::local::{self, Identity, InitialState, cluster};
+use kvs_storage::records;
+use kvs_storage::store::{Column, Flush, OwnedRow, Store, StoreError, rows};
+use kvs_storage::writer::{SubmitError, Write, WriteResult};
 use serde::de::DeserializeOwned;
 use uuid::Uuid;
 
 use super::EngineSnapshot;
 use crate::database::Database;
-use crate::storage::digest::Digest;
-use crate::storage::local::{self, Identity, InitialState, cluster};
-use crate::storage::records;
-use crate::storage::store::{Column, Flush, OwnedRow, Store, StoreError, rows};
-use crate::storage::writer::{SubmitError, Write, WriteResult};
 
 /// Commits to the store. In a node its writer thread does it, in the simulation the same code without
 /// a thread.

@@ -19,6 +19,8 @@ use kvs_core::wire::{
 };
 use kvs_core::{NodeId, UnixMillis, codec};
 use kvs_network::peer::{ErrorReply, PeerError, PeerRoute, PeerStream};
+use kvs_storage::store::{Column, Read, StoreError, rows};
+use kvs_storage::writer::{AcceptedVersion, LogPart, RecentWrites};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -26,8 +28,6 @@ use super::PeerConnections;
 use super::driver::{EngineHandle, EngineSnapshot, StreamId};
 use super::metrics::Follower;
 use crate::database::Database;
-use crate::storage::store::{Column, Read, StoreError, rows};
-use crate::storage::writer::{AcceptedVersion, LogPart, RecentWrites};
 
 const FRAME: u8 = 0;
 const REFUSED: u8 = 1;

@@ -9,12 +9,12 @@ use kvs_core::{
 use kvs_edge::message::Report;
 use kvs_edge::mirror::{Journal, State};
 use kvs_edge::receipt::Receipt;
+use kvs_storage::writer::Write;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::Routes;
 use super::terms::{EnrolmentTerms, Secret, Terms, authority_id};
-use crate::storage::writer::Write;
 
 pub(super) const FOLDER: &str = "_system/edges";
 /// Machines that share an invitation come and go.

@@ -13,13 +13,13 @@ use kvs_core::fields::{Edited, Field};
 use kvs_core::{
     Body, Command, ContentType, GroupId, RecordId, ScopeSet, UnixMillis, UserId, Value, VersionId,
 };
+use kvs_storage::caller::Caller;
+use kvs_storage::writer::{Write, WriteError};
 use uuid::Uuid;
 
 use super::AccountError;
 use crate::database::Attempts;
 use crate::node::Node;
-use crate::storage::caller::Caller;
-use crate::storage::writer::{Write, WriteError};
 
 /// Changes of a user; `None` keeps a field.
 #[derive(Clone, Debug, Default)]

@@ -6,11 +6,11 @@ use std::time::Duration;
 use kvs_core::account::{AccountRecord, Name, User, may_change};
 use kvs_core::token::Lifetimes;
 use kvs_core::{Right, Scope, ScopeSet, UserId};
+use kvs_storage::caller::AuthenticatedUser;
 
 use super::change::UserChange;
 use super::{AccountAdmin, AccountError, CreatedToken, NewToken};
 use crate::node::Node;
-use crate::storage::caller::AuthenticatedUser;
 
 /// Whatever `token_max_ttl` says, since an edge may be offline for months.
 pub const TOKEN_LIFETIME: Duration = Duration::from_hours(365 * 24);

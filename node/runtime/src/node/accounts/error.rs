@@ -3,10 +3,10 @@
 use kvs_core::account::{AccountRecordError, MissingScope, Name};
 use kvs_core::token::TtlError;
 use kvs_core::{KeyError, TokenId};
+use kvs_storage::writer::{SubmitError, WriteError};
 use thiserror::Error;
 
 use crate::database::{Contended, ReadError};
-use crate::storage::writer::{SubmitError, WriteError};
 
 /// Why accounts were not changed. Nothing was written.
 #[derive(Debug, Error)]

@@ -9,6 +9,7 @@ use std::{fs, io};
 use kvs_core::account::{AccountPath, AccountRecord, ROOT_USER, root_records};
 use kvs_core::decide::Condition;
 use kvs_core::{Command, ScopeSet};
+use kvs_storage::writer::{Applied, SubmitError, Write};
 use kvs_system::draft::{self, PRIVATE, Survives};
 use kvs_system::log_throttle::LogThrottle;
 
@@ -16,7 +17,6 @@ use super::change::put;
 use super::{AccountAdmin, AccountError, CreatedToken, NewToken, revocations};
 use crate::backup::image::ROOT_TOKEN_DUE;
 use crate::node::Node;
-use crate::storage::writer::{Applied, SubmitError, Write};
 
 /// The file in the data directory with the first token.
 pub const ROOT_TOKEN: &str = "root-token";

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use kvs_core::store_merge::revocations::repeat;
 use kvs_core::{RecordId, Version, VersionId};
+use kvs_storage::local::start_over::{delete_revocations, revocations};
+use kvs_storage::writer::{Write, WriteError};
 use uuid::Uuid;
 
 use super::AccountError;
 use crate::database::{Database, ReadError};
-use crate::storage::local::start_over::{delete_revocations, revocations};
-use crate::storage::writer::{Write, WriteError};
 
 /// The node must have the data of its cluster.
 pub(super) async fn repeat_all(database: &Arc<Database>) -> Result<(), AccountError> {

@@ -9,13 +9,13 @@ use kvs_core::account::{
 use kvs_core::decide::Condition;
 use kvs_core::token::{Claims, Lifetimes};
 use kvs_core::{Right, Scope, ScopeSet, Timestamp, TokenId, UnixMillis};
+use kvs_storage::writer::Write;
 use uuid::Uuid;
 
 use super::change::{delete, find_user, put};
 use super::{AccountAdmin, AccountError};
 use crate::auth::ISSUER;
 use crate::node::Node;
-use crate::storage::writer::Write;
 
 /// The token to create.
 #[derive(Clone, Debug, Default)]

@@ -3,14 +3,14 @@
 //! `kvs edge leave` causes both at the same moment, and both write the same record, so they take turns.
 
 use kvs_core::audit::Subject;
+use kvs_storage::writer::{SubmitError, WriteResult};
 
 use crate::database::edges::{EdgeRecord, Routes};
 use crate::node::Node;
-use crate::storage::writer::{SubmitError, WriteResult};
 
 impl Node {
     /// Makes the mirrored prefixes this store's own.
-    pub(crate) async fn leave_hub(&self, author: Subject) -> Result<Vec<WriteResult>, SubmitError> {
+    pub async fn leave_hub(&self, author: Subject) -> Result<Vec<WriteResult>, SubmitError> {
         let _turn = self.database.edges().turn_of_administrators().await;
         let records = [EdgeRecord::Routes(Routes::default()), EdgeRecord::Own(None)];
         self.database
@@ -35,10 +35,11 @@ pub(super) async fn resign(node: &Node) {
 mod tests {
     use std::sync::Arc;
 
+    use kvs_storage::store::MemoryStore;
+
     use super::*;
     use crate::database::edges::OwnMirror;
     use crate::node::running::Running;
-    use crate::storage::store::MemoryStore;
 
     #[tokio::test]
     async fn a_node_that_resigns_while_it_leaves_is_no_edge_afterwards() {

@@ -6,10 +6,10 @@ use std::time::Duration;
 use kvs_core::{Key, Prefix};
 use kvs_edge::is_within;
 use kvs_edge::message::{Entry, Response};
+use kvs_storage::caller::Caller;
 
 use crate::database::ReadError;
 use crate::node::Node;
-use crate::storage::caller::Caller;
 
 /// Many changes of metadata within this time cause one check.
 const RECHECK_INTERVAL: Duration = Duration::from_mins(1);

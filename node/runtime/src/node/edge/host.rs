@@ -13,6 +13,13 @@ use kvs_edge::message::{Entry, MAX_KEYS, Profile, Range, Report, Request, Respon
 use kvs_edge::mirror::{Fault, Host, Incoming, Journals, Local, LocalChanges, State};
 use kvs_edge::receipt::Run;
 use kvs_edge::status::Direction;
+use kvs_storage::caller::Caller;
+use kvs_storage::records::mirrored::{self, RowRange};
+use kvs_storage::records::{
+    Change, ChangesCursor, Cursor as _, KeyFilter as _, Operation, View, withdrawal,
+};
+use kvs_storage::store::StoreError;
+use kvs_storage::writer::{Aborted, SubmitError, Write, WriteError};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -20,13 +27,6 @@ use super::hidden::Recheck;
 use super::{HubConnection, route, status};
 use crate::database::edges::{EdgeRecord, OwnMirror};
 use crate::node::Node;
-use crate::storage::caller::Caller;
-use crate::storage::records::mirrored::{self, RowRange};
-use crate::storage::records::{
-    Change, ChangesCursor, Cursor as _, KeyFilter as _, Operation, View, withdrawal,
-};
-use crate::storage::store::StoreError;
-use crate::storage::writer::{Aborted, SubmitError, Write, WriteError};
 
 /// Small, since a push that is interrupted begins anew.
 const PUSH_BYTES: usize = 60 << 10;

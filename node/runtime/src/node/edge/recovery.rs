@@ -10,12 +10,12 @@ use kvs_core::audit::{Event, Subject};
 use kvs_core::{Head, Key, Prefix, VersionId};
 use kvs_edge::mirror::{FoundCopies, State};
 use kvs_edge::status::CopyState;
+use kvs_storage::audit_log::LogReader;
+use kvs_storage::caller::Caller;
+use kvs_storage::records::View;
+use kvs_storage::store::StoreError;
 
 use crate::node::Node;
-use crate::storage::audit_log::LogReader;
-use crate::storage::caller::Caller;
-use crate::storage::records::View;
-use crate::storage::store::StoreError;
 
 /// `None` if the state has its former prefixes already, or if the store cannot be read.
 pub(super) async fn find_copies(

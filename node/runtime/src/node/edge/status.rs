@@ -8,12 +8,12 @@ use kvs_edge::invitation::Grant;
 use kvs_edge::message::Profile;
 use kvs_edge::mirror::State;
 use kvs_edge::status::{Direction, Edge, EdgeStatus, SILENT_AFTER};
+use kvs_storage::caller::Caller;
 
 use crate::database::ReadError;
 use crate::database::edges::Received;
 use crate::database::edges::terms::Terms;
 use crate::node::Node;
-use crate::storage::caller::Caller;
 
 const NO_INVITATION: &str = "this node has no invitation (`edge_file`); run `kvs edge join`, or \
                              `kvs edge leave` to make the pulled prefixes writable";
@@ -21,11 +21,11 @@ const CLONED: &str = "several copies of its disk have reported within eleven min
                       stop the clones, or join each under a name of its own";
 
 /// An edge of this hub, or one of the machines that share an invitation.
-#[derive(Clone, Copy)]
-pub(crate) struct ListedEdge<'a> {
-    pub(crate) user: &'a User,
-    pub(crate) terms: &'a Terms,
-    pub(crate) last: Option<&'a Received>,
+#[derive(Clone, Copy, Debug)]
+pub struct ListedEdge<'a> {
+    pub user: &'a User,
+    pub terms: &'a Terms,
+    pub last: Option<&'a Received>,
     now: Now,
 }
 
@@ -74,7 +74,7 @@ impl Node {
     }
 
     /// In the same order. The writer waits meanwhile.
-    pub(crate) fn visit_edges(&self, mut visit: impl FnMut(ListedEdge<'_>)) {
+    pub fn visit_edges(&self, mut visit: impl FnMut(ListedEdge<'_>)) {
         let Some(known) = self.database.edges().read() else { return };
         let (directory, now) = (self.database.authenticator().directory(), self.database.times());
         for user in directory.users(now.time) {
@@ -95,21 +95,21 @@ impl Node {
 }
 
 impl ListedEdge<'_> {
-    pub(crate) fn machine(&self) -> Option<String> {
+    pub fn machine(&self) -> Option<String> {
         self.last.filter(|_| self.terms.grant.shared).map(|last| last.report.machine.clone())
     }
 
-    pub(crate) fn tag(&self) -> Option<EdgeTag> {
+    pub fn tag(&self) -> Option<EdgeTag> {
         self.last?.tag(self.user.id, self.terms)
     }
 
     /// A single report in between may be one of its own that was delayed.
-    pub(crate) fn clone_error(&self) -> Option<&'static str> {
+    pub fn clone_error(&self) -> Option<&'static str> {
         let earlier = self.last?.interleaved.get(1)?;
         (self.now.timestamp.since(*earlier) < SILENT_AFTER).then_some(CLONED)
     }
 
-    pub(crate) fn is_silent(&self) -> bool {
+    pub fn is_silent(&self) -> bool {
         self.last.is_some_and(|last| self.now.timestamp.since(last.at) > SILENT_AFTER)
     }
 }

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use kvs_core::account::User;
+use kvs_storage::caller::AuthenticatedUser;
 use kvs_system::format::utc;
 
 use super::{Code, Facts, Problem};
 use crate::database::Database;
-use crate::storage::caller::AuthenticatedUser;
 
 /// The credentials of a whole fleet can end on one day. The others are named once these are renewed.
 const MAX_NAMED: usize = 10;

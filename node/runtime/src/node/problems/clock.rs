@@ -61,7 +61,7 @@ fn leading(now: Now, drift: Duration) -> Option<Problem> {
 }
 
 /// The cause and the next step for timestamps that are ahead of the time.
-pub(crate) fn describe_lead(lead: Duration) -> (String, String) {
+pub fn describe_lead(lead: Duration) -> (String, String) {
     let cause = format!("the timestamps of this node are {} ahead of its clock", words(lead));
     let wait = format!(
         "correct the clock if it is behind; otherwise a clock is or was ahead, and dates are right again within {} of its correction",

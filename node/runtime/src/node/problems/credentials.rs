@@ -18,7 +18,7 @@ pub(super) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
     expiring.chain(reloads).chain(node.identities.failing().map(of_issuer)).collect()
 }
 
-pub(crate) fn of_expiry(expiry: &Expiry, now: UnixMillis) -> Option<Problem> {
+pub fn of_expiry(expiry: &Expiry, now: UnixMillis) -> Option<Problem> {
     let Expiry { kind, setting, name, start, end } = expiry;
     let Handling { what, before, after, next_step } = Handling::of(*kind);
     let (code, state) = if now > *end {
@@ -100,7 +100,7 @@ fn of_reload(files: FileSet, state: &Loaded) -> Option<Problem> {
 }
 
 /// For `kvs config check`, whose user may read the files.
-pub(crate) fn unloadable(reason: String) -> Problem {
+pub fn unloadable(reason: String) -> Problem {
     Problem::new(
         Code::LoadFailed,
         reason,

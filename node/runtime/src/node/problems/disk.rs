@@ -1,7 +1,8 @@
 //! Problems with the space on the disk, and stores that were set aside.
 
+use kvs_storage::store::DiskSpace;
+
 use super::{Code, Facts, Problem};
-use crate::storage::store::DiskSpace;
 
 pub(super) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
     let kept = facts.disk.has_kept_store.then(|| {

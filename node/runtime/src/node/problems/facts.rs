@@ -7,14 +7,14 @@ use kvs_client::full::ClusterStatus;
 use kvs_core::NodeId;
 use kvs_core::engine::ReplicationStatus;
 use kvs_edge::invitation::Invitation;
+use kvs_storage::local::kept;
+use kvs_storage::store::DiskSpace;
 use tokio::time::Instant;
 
 use super::{Code, Problem};
 use crate::database::edges::OwnMirror;
 use crate::node::expiry::{self, Expiry};
 use crate::node::{Node, edge};
-use crate::storage::local::kept;
-use crate::storage::store::DiskSpace;
 
 /// After this time, the previous answer is used.
 const TIMEOUT: Duration = Duration::from_millis(500);

@@ -1,36 +1,20 @@
 use std::path::Path;
 
 use kvs_core::{Body, Command, ContentType, Key, RecordId, Timestamp, Value, VersionId, engine};
+use kvs_storage::caller::Caller;
+use kvs_storage::digest;
+use kvs_storage::records::LocalPosition;
+use kvs_storage::store::{Batch, Column, Flush, rows};
+use kvs_storage::writer::Write;
 use kvs_system::time::ManualClock;
 use uuid::Uuid;
 
+use super::testing::settings;
 use super::*;
 use crate::node::HealthMode;
-use crate::storage::caller::Caller;
-use crate::storage::digest;
-use crate::storage::records::LocalPosition;
-use crate::storage::store::{Batch, Column, Flush, rows};
-use crate::storage::writer::Write;
-
-fn settings(dir: &Path) -> Settings {
-    let data_dir = dir.to_owned();
-    let (clustering_enabled, auth_enabled) = (false, false);
-    let digest_leaves = 65_536;
-    Settings { data_dir, digest_leaves, clustering_enabled, auth_enabled, ..Settings::default() }
-}
 
 fn start(dir: &Path) -> Running {
     Running::start(settings(dir), Arc::new(ManualClock::at(1_000_000))).unwrap()
-}
-
-impl Running {
-    /// Starts a node with the given store.
-    pub(crate) fn for_test(dir: &Path, store: Arc<dyn Store>) -> Self {
-        let (lock, clock) = (DataLock::take(dir).unwrap(), ManualClock::at(1_000_000));
-        let (settings, client) = (settings(dir), ([127, 0, 0, 1], 0).into());
-        let (backups, clock) = (Backups::new(&settings, None).unwrap(), Arc::new(clock));
-        Self::start_on(store, backups, lock, settings, clock, client, Format::NEWEST).unwrap()
-    }
 }
 
 fn record(key: &str) -> RecordId {

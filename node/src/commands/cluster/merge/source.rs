@@ -12,14 +12,14 @@ use kvs_core::wire::EncodedVersion;
 use kvs_core::{
     Format, Key, Kind, NodeId, Prefix, RecordId, Timestamp, UnixMillis, Version, codec,
 };
+use kvs_runtime::backup::{self, Manifest, Progress};
+use kvs_runtime::cluster::replication::stored_members;
+use kvs_storage::local;
+use kvs_storage::records::{self, MetaKeys};
+use kvs_storage::store::{Column, Read as _, RocksStore, StoreError, rows};
 use tempfile::TempDir;
 
-use crate::backup::{self, Manifest, Progress};
-use crate::cluster::replication::stored_members;
 use crate::commands::backup::BackupFile;
-use crate::storage::local;
-use crate::storage::records::{self, MetaKeys};
-use crate::storage::store::{Column, Read as _, RocksStore, StoreError, rows};
 
 /// The store of a backup.
 pub(super) struct Source {

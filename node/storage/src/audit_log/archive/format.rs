@@ -16,9 +16,9 @@ use kvs_core::audit::{SignedTreeHead, Verifier};
 use serde::{Deserialize, Serialize};
 
 use super::{ArchiveError, Part, SignedHeadWithKey, damaged, failed};
-use crate::storage::audit_log::appender::leaf_of;
-use crate::storage::audit_log::layout::{ResumePoint, TILE, json};
-use crate::storage::audit_log::{bytes_of, hex};
+use crate::audit_log::appender::leaf_of;
+use crate::audit_log::layout::{ResumePoint, TILE, json};
+use crate::audit_log::{bytes_of, hex};
 
 const MAGIC: &[u8] = b"kvs audit archive 1\n";
 const END: &[u8] = b"\nkvs audit end 1\n";

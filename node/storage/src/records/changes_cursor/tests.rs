@@ -4,7 +4,7 @@ use kvs_core::seen::Interval;
 use proptest::prelude::*;
 
 use super::*;
-use crate::storage::records::BadCursor;
+use crate::records::BadCursor;
 
 const NODE: NodeId = NodeId::from_bytes([1; 16]);
 const OTHER: NodeId = NodeId::from_bytes([2; 16]);

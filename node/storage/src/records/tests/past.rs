@@ -8,8 +8,8 @@ use kvs_core::retention::RetentionRule;
 use kvs_core::rules::RuleKind;
 
 use super::*;
-use crate::storage::store::{Batch, Store as _};
-use crate::storage::writer::Pruning;
+use crate::store::{Batch, Store as _};
+use crate::writer::Pruning;
 
 const KEYS: [&str; 5] = ["a", "a/b", "a/b/c", "a-b", "z"];
 const PREFIXES: [&str; 3] = ["", "a", "a/b"];

@@ -6,7 +6,7 @@ use kvs_core::audit::Subject;
 use kvs_core::{Condition, Kind, Mode, UserId};
 
 use super::*;
-use crate::storage::caller::AuthenticatedUser;
+use crate::caller::AuthenticatedUser;
 
 const KEYS: [&str; 7] = ["a", "a/a", "a/a/a", "a/a/b", "a/b", "a/c", "b"];
 

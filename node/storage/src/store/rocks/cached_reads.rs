@@ -4,7 +4,7 @@ use rocksdb::{DB, DBPinnableSlice, ErrorKind, ReadOptions, ReadTier};
 
 use super::RocksStore;
 use super::row_cache::Source;
-use crate::storage::store::{Cached, Column, StoreError};
+use crate::store::{Cached, Column, StoreError};
 
 /// Rows that are added to the cache under one lock.
 const ROWS_AT_ONCE: usize = 32;

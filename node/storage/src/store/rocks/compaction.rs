@@ -7,7 +7,7 @@ use std::sync::{Once, PoisonError};
 use std::thread;
 
 use super::{RocksOptions, RocksStore};
-use crate::storage::store::{Column, DiskSpace, StoreError};
+use crate::store::{Column, DiskSpace, StoreError};
 
 /// Bounds for the size of a file.
 const SMALLEST_FILE: u64 = 4 << 20;
@@ -130,7 +130,7 @@ mod tests {
     use rocksdb::WaitForCompactOptions;
 
     use super::*;
-    use crate::storage::store::{Batch, Flush, Store as _};
+    use crate::store::{Batch, Flush, Store as _};
 
     const fn free(write_buffers: u64) -> DiskSpace {
         let reserve = 1 << 30;

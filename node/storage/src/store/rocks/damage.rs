@@ -9,7 +9,7 @@ use rocksdb::ReadOptions;
 
 use super::RocksStore;
 use super::state::StateFile;
-use crate::storage::store::{Column, OpenError, Store as _, StoreError, rows};
+use crate::store::{Column, OpenError, Store as _, StoreError, rows};
 
 /// Bytes of rows that [`RocksStore::verify_part`] reads.
 const PART: usize = 1 << 20;
@@ -157,7 +157,7 @@ impl RocksStore {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::store::{Batch, Flush, Read as _, RocksOptions};
+    use crate::store::{Batch, Flush, Read as _, RocksOptions};
 
     #[test]
     fn damage_that_a_read_finds_is_remembered_until_a_later_run_has_read_everything() {

@@ -11,7 +11,7 @@ use rocksdb::{DB, LiveFile, Options};
 
 use super::state::State;
 use super::{RocksOptions, RocksStore, open_error};
-use crate::storage::store::{AUDIT_FOLDER, Column, DIGEST_FILE, OpenError, Store as _, wal};
+use crate::store::{AUDIT_FOLDER, Column, DIGEST_FILE, OpenError, Store as _, wal};
 
 /// The file with the name of the manifest, which lists the tables.
 const CURRENT: &str = "CURRENT";

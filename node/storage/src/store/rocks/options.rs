@@ -7,7 +7,7 @@ use rocksdb::{
 };
 
 use super::compaction::Limits;
-use crate::storage::store::Column;
+use crate::store::Column;
 
 /// Bits per key in Bloom filters: one lookup of an absent key in a hundred reads a block in vain.
 const FILTER_BITS: f64 = 10.0;

@@ -13,7 +13,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use rocksdb::{BottommostLevelCompaction, CompactOptions, LiveFile};
 
 use super::RocksStore;
-use crate::storage::store::{Batch, Column, Store as _, StoreError};
+use crate::store::{Batch, Column, Store as _, StoreError};
 
 /// The columns with values.
 const COLUMNS: [Column; 2] = [Column::Data, Column::Revisions];

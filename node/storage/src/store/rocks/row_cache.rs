@@ -21,7 +21,7 @@ use std::sync::{Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use foldhash::fast::FixedState;
 
 use self::table::{Entry, Table, Writes, is_short, plain_size};
-use crate::storage::store::{Batch, Cached, Column, RowIterator, RowList, StoreError};
+use crate::store::{Batch, Cached, Column, RowIterator, RowList, StoreError};
 
 /// The number of ranges whose misses are counted.
 const COUNTED_RANGES: usize = 1_024;

@@ -13,7 +13,7 @@ use kvs_system::log_throttle::LogThrottle;
 use serde::{Deserialize, Serialize};
 
 use super::{RocksStore, files};
-use crate::storage::note;
+use crate::note;
 
 /// Commits let the file lag by one in this many of the changes since the store was opened. So they write it a few
 /// hundred times in all, and even a store that crashes before the first [`StateFile::update`] is covered.

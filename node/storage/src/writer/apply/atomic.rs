@@ -8,7 +8,7 @@ use kvs_core::timekeeper::Now;
 use thiserror::Error;
 
 use super::{Applier, Group, Outcome, Write, WriteError};
-use crate::storage::store::{DiskSpace, Flush, Store, StoreError};
+use crate::store::{DiskSpace, Flush, Store, StoreError};
 
 /// The most bytes of stored versions that atomic writes replace. All of them are in memory until the commit.
 pub const MAX_REPLACED_BYTES: usize = 64 << 20;

@@ -8,8 +8,8 @@ use kvs_core::{Format, MergeOutcome, RecordId, UnixMillis, Version, merge};
 
 use super::staging::Current;
 use super::{Applier, Arrival, Group};
-use crate::storage::erased::conflict_in;
-use crate::storage::store::StoreError;
+use crate::erased::conflict_in;
+use crate::store::StoreError;
 
 impl Applier {
     /// Notes the conflicts between the current version of a record and one that a peer has sent.

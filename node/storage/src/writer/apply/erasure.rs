@@ -18,9 +18,9 @@ use kvs_core::{
 use kvs_system::log_throttle::LogThrottle;
 
 use super::{Applier, Arrival, Group, Outcome};
-use crate::storage::audit_log::AuditEvent;
-use crate::storage::erased as find;
-use crate::storage::store::{Batch, Column, Flush, Store, StoreError, rows};
+use crate::audit_log::AuditEvent;
+use crate::erased as find;
+use crate::store::{Batch, Column, Flush, Store, StoreError, rows};
 
 /// The erasures of the store, and what is left to do for them.
 #[derive(Debug, Default)]

@@ -120,7 +120,7 @@ impl Outcome {
 /// A version that this node accepted from a client, encoded for other nodes.
 #[derive(Clone, Debug)]
 pub struct AcceptedVersion {
-    /// Its position in [`Column::Log`](crate::storage::store::Column::Log).
+    /// Its position in [`Column::Log`](crate::store::Column::Log).
     pub sequence: u64,
     pub record: Bytes,
     pub version: Bytes,

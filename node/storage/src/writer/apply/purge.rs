@@ -16,8 +16,8 @@
 use kvs_core::Timestamp;
 
 use super::{Applier, Group, Outcome};
-use crate::storage::local::LogFloor;
-use crate::storage::store::{Batch, Column, Flush, Store, StoreError, rows};
+use crate::local::LogFloor;
+use crate::store::{Batch, Column, Flush, Store, StoreError, rows};
 
 /// The result of one step.
 #[derive(Debug)]

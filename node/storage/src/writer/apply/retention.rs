@@ -10,7 +10,7 @@ use kvs_core::{Kind, Prefix, RecordId, Superseded, Timestamp, UnixMillis, Versio
 
 use super::staging::Current;
 use super::{Applier, Group};
-use crate::storage::store::{Batch, Column, Flush, Store, StoreError, rows};
+use crate::store::{Batch, Column, Flush, Store, StoreError, rows};
 
 /// How far the deletion of the outdated versions of a prefix has come.
 #[derive(Clone, Debug)]

@@ -5,9 +5,9 @@ use kvs_core::codec;
 use kvs_core::digest::{DigestKey, DigestTree, FANOUT, Summary, TreePosition, VersionRef};
 
 use super::{Applier, Flush};
-use crate::storage::digest::Digest;
-use crate::storage::local;
-use crate::storage::store::{Batch, Column, Read, Store, StoreError, rows};
+use crate::digest::Digest;
+use crate::local;
+use crate::store::{Batch, Column, Read, Store, StoreError, rows};
 
 /// Rows of [`Column::Data`] checked at once.
 const ROWS: usize = 64;
@@ -172,8 +172,8 @@ fn leaf_below(position: TreePosition, depth: u32) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::digest;
-    use crate::storage::writer::apply::tests::Fixture;
+    use crate::digest;
+    use crate::writer::apply::tests::Fixture;
 
     /// Enough steps to check everything once. In each, the snapshot must show whether there is something to repair.
     fn scrub(fixture: &Fixture, digest: &Digest) -> Scrubbed {

@@ -8,8 +8,8 @@ use kvs_core::{Body, Format, Head, Kind, Rank, RecordId, Superseded, Timestamp, 
 
 use super::revision_list::{self, Entry};
 use super::{AcceptedVersion, Applier, Arrival, Group};
-use crate::storage::audit_log::EntryContent;
-use crate::storage::store::{Column, StoreError, rows};
+use crate::audit_log::EntryContent;
+use crate::store::{Column, StoreError, rows};
 
 /// Size of an allocation for accepted versions.
 const CHUNK_BYTES: usize = 32 << 10;

@@ -10,8 +10,8 @@ use proptest::prelude::*;
 use uuid::Uuid;
 
 use super::*;
-use crate::storage::local;
-use crate::storage::store::MemoryStore;
+use crate::local;
+use crate::store::MemoryStore;
 
 /// A store with an applier, and a wall clock that the test moves.
 pub(super) struct Fixture {
@@ -67,7 +67,7 @@ impl Fixture {
 
     /// Checks that every index has exactly the rows that the records need.
     fn check(&self) {
-        let root = crate::storage::digest::derive(&self.store, &self.key).unwrap();
+        let root = crate::digest::derive(&self.store, &self.key).unwrap();
         let records = usize::try_from(root.count).unwrap();
         assert_eq!(self.count(Column::Data), records);
         assert_eq!(self.count(Column::Log), records);
@@ -510,7 +510,7 @@ proptest! {
             theirs.apply(vec![write(key, Command::Merge(version))]);
         }
         theirs.check();
-        let root = |fixture: &Fixture| crate::storage::digest::derive(&fixture.store, &ours.key);
+        let root = |fixture: &Fixture| crate::digest::derive(&fixture.store, &ours.key);
         // The nodes of a cluster share one digest key, these two do not.
         let (ours_root, theirs_root) = (root(&ours).unwrap(), rehash(&theirs, &ours.key));
         prop_assert_eq!(ours_root, theirs_root);

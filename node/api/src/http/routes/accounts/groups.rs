@@ -4,13 +4,13 @@ use http::StatusCode;
 use kvs_client::{Group as GroupView, GroupMember, GroupPatch, NewAccount, Page};
 use kvs_core::account::Group;
 use kvs_core::{GroupId, UserId};
+use kvs_runtime::node::accounts::{MembershipChange, find_group};
 
 use super::{PageQuery, admin, existing_name, new_name, parse_scopes};
 use crate::http::handler::response::{json, json_with_status, no_content};
 use crate::http::handler::{acks, json_body};
 use crate::http::openapi::describe::{Description, response_with};
 use crate::http::{Call, HandlerResult};
-use crate::node::accounts::{MembershipChange, find_group};
 
 /// `GET /api/groups`.
 pub(crate) async fn list(mut call: Call) -> HandlerResult {

@@ -1,8 +1,8 @@
 //! `/api/sign-in`: how people sign in to the web console at an issuer of OpenID Connect.
 
 use kvs_client::{SignInCode, SignIns, SignedIn};
+use kvs_runtime::auth::identities::ExternalAuthError;
 
-use crate::auth::identities::ExternalAuthError;
 use crate::http::handler::json_body;
 use crate::http::handler::response::json;
 use crate::http::openapi::describe::Description;

@@ -7,13 +7,13 @@ use kvs_client::{
 };
 use kvs_core::account::{Directory, Token};
 use kvs_core::{TokenId, UnixMillis, UserId};
+use kvs_runtime::node::accounts::{AccountError, NewToken, find_user};
 
 use super::{PageQuery, admin, existing_name, parse_scopes};
 use crate::http::handler::response::{json, json_with_status, no_content};
 use crate::http::handler::{acks, json_body, ttl};
 use crate::http::openapi::describe::{Description, response_with, text};
 use crate::http::{Call, HandlerResult, Problem};
-use crate::node::accounts::{AccountError, NewToken, find_user};
 use crate::operations::Error;
 
 /// `GET /api/tokens`.

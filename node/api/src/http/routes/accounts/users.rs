@@ -4,13 +4,13 @@ use http::StatusCode;
 use kvs_client::{NewAccount, Page, User as UserView, UserPatch};
 use kvs_core::UserId;
 use kvs_core::account::{Directory, User};
+use kvs_runtime::node::accounts::{UserChange, find_user};
 
 use super::{PageQuery, admin, existing_name, new_name, parse_scopes};
 use crate::http::handler::response::{json, json_with_status, no_content};
 use crate::http::handler::{acks, json_body};
 use crate::http::openapi::describe::{Description, response_with};
 use crate::http::{Call, HandlerResult};
-use crate::node::accounts::{UserChange, find_user};
 
 /// `GET /api/users`.
 pub(crate) async fn list(mut call: Call) -> HandlerResult {

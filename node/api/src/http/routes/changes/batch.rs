@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use kvs_runtime::node::Node;
+use kvs_storage::records::{Change, ChangesCursor, Operation, Present, View};
+use kvs_storage::store::StoreError;
+
 use super::{Encoded, Selection};
-use crate::node::Node;
-use crate::storage::records::{Change, ChangesCursor, Operation, Present, View};
-use crate::storage::store::StoreError;
 
 /// How many changes are read first if their values are wanted, of which few may fill a batch.
 const FIRST_STEP: usize = 16;

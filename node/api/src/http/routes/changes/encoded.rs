@@ -4,12 +4,12 @@ use std::sync::OnceLock;
 
 use bytes::Bytes;
 use kvs_core::{Body, Head, Rank, RecordId, Version};
+use kvs_storage::records::{Change, Entry, Operation, View};
+use kvs_storage::store::StoreError;
 
 use super::ValueFormat;
 use crate::http::routes::history::conflicts;
 use crate::http::routes::keys::listing::rendered::{RenderedValue, quoted};
-use crate::storage::records::{Change, Entry, Operation, View};
-use crate::storage::store::StoreError;
 
 /// A change as a [`kvs_client::Change`] with its `order`, or a conflict as a [`kvs_client::Conflict`].
 pub(crate) struct Encoded {

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use kvs_client::JSON_CONTENT_TYPE;
 use kvs_core::session::Session;
+use kvs_storage::records::{ChangesCursor, Cursor as _, TimePosition, TimeRange};
+use kvs_storage::store::StoreError;
 use tokio::time::Instant;
 
 use super::batch::{MirrorCheck, encode};
@@ -14,8 +16,6 @@ use crate::http::routes::consul::HeldTime;
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::absence;
 use crate::operations::cursor_cipher::CursorCipher;
-use crate::storage::records::{ChangesCursor, Cursor as _, TimePosition, TimeRange};
-use crate::storage::store::StoreError;
 
 pub(super) async fn by_time(
     call: Call,

@@ -1,13 +1,13 @@
 //! Which changes a request wants, and from where on.
 
 use kvs_core::{Key, Prefix};
+use kvs_runtime::node::Node;
+use kvs_storage::caller::Caller;
+use kvs_storage::records::{ChangesCursor, Cursor as _};
 
 use crate::http::Problem;
 use crate::http::handler::query::Query;
-use crate::node::Node;
 use crate::operations::{Denial, scopes};
-use crate::storage::caller::Caller;
-use crate::storage::records::{ChangesCursor, Cursor as _};
 
 pub(super) const MAX_PREFIXES: usize = 100;
 

@@ -15,6 +15,7 @@ use axum::body::Body;
 use futures_util::{TryStreamExt as _, stream};
 use http::header::{ACCEPT, CACHE_CONTROL, CONTENT_TYPE as CONTENT_TYPE_HEADER, RETRY_AFTER};
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
+use kvs_storage::records::ChangesCursor;
 
 use self::feed::Feed;
 pub(crate) use self::preferences::PREFERENCE_APPLIED;
@@ -26,7 +27,6 @@ use super::{After, Selection, Watcher};
 use crate::http::handler::response::with_type;
 use crate::http::{Call, HandlerResult};
 use crate::operations::Error;
-use crate::storage::records::ChangesCursor;
 
 /// The media type of server-sent events.
 pub(crate) const CONTENT_TYPE: &str = "text/event-stream";

@@ -8,6 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::{Prefix, Right, UnixMillis};
+use kvs_runtime::node::Node;
+use kvs_storage::caller::Caller;
+use kvs_storage::records::ChangesCursor;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
@@ -16,10 +19,7 @@ use super::streams::StreamPermit;
 use super::watchers::{Delivery, Subscription};
 use super::{Batch, Bounds, Item, Selection};
 use crate::http::{Call, Problem};
-use crate::node::Node;
 use crate::operations::{Denial, scopes};
-use crate::storage::caller::Caller;
-use crate::storage::records::ChangesCursor;
 
 /// How often to check whether the writes of a reader that is ahead of this node are lost. No commit announces that.
 const AHEAD_CHECK_INTERVAL: Duration = Duration::from_secs(1);

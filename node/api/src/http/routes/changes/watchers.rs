@@ -18,6 +18,8 @@ use std::time::Duration;
 use kvs_core::consul::PrefixMap;
 use kvs_core::id::NodeTag;
 use kvs_core::{Key, Kind, Prefix, RecordId, Timestamp};
+use kvs_runtime::node::Node;
+use kvs_storage::records::{ChangesCursor, KeyFilter, LocalPosition, SharedProgress};
 use tokio::sync::{Notify, Semaphore, SemaphorePermit, watch};
 use tokio::time::Instant;
 
@@ -26,8 +28,6 @@ pub(crate) use self::mailbox::{Delivery, Event};
 use self::queries::Queries;
 pub(crate) use self::queries::RowWatch;
 use super::Selection;
-use crate::node::Node;
-use crate::storage::records::{ChangesCursor, KeyFilter, LocalPosition, SharedProgress};
 
 /// How many watchers read by themselves at a time. Thousands do when they connect together, and other requests need
 /// threads too.

@@ -11,14 +11,14 @@ use kvs_core::consul::{Content, KeyPath, PairList, key_list};
 use kvs_core::key::RecordId;
 use kvs_core::session::Session;
 use kvs_core::{Body, Head, Key, UnixMillis, Version};
+use kvs_runtime::node::Node;
+use kvs_storage::caller::Caller;
+use kvs_storage::records::{View, decode, range_of_prefix};
+use kvs_storage::store::StoreError;
 
 use super::ConsulError;
 use crate::http::Problem;
 use crate::http::handler::response::with_type;
-use crate::node::Node;
-use crate::storage::caller::Caller;
-use crate::storage::records::{View, decode, range_of_prefix};
-use crate::storage::store::StoreError;
 
 /// For the initial capacity of a list.
 const TYPICAL_PAIRS: usize = 64;

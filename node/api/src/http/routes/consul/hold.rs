@@ -10,15 +10,15 @@ use std::time::Duration;
 use kvs_core::UnixMillis;
 use kvs_core::consul::{MISSING, parse_duration, provisional, written_before};
 use kvs_core::session::Session;
+use kvs_runtime::cluster::Cluster;
+use kvs_runtime::database::admin::Departure;
+use kvs_runtime::node::Node;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::ConsulError;
 use super::answer::{Answer, Selection};
-use crate::cluster::Cluster;
-use crate::database::admin::Departure;
 use crate::http::handler::query::Query;
 use crate::http::{Call, Problem};
-use crate::node::Node;
 use crate::operations::{Error, scopes};
 
 /// By default, and at most.

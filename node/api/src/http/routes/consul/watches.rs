@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kvs_core::account::Rights;
+use kvs_runtime::node::Node;
+use kvs_storage::caller::Caller;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -14,8 +16,6 @@ use super::ConsulError;
 use super::answer::{Answer, Selection};
 use crate::http::Problem;
 use crate::http::routes::changes::watchers::{RowWatch, Watchers};
-use crate::node::Node;
-use crate::storage::caller::Caller;
 
 /// Responses that are kept, if they are small. Larger ones are fewer.
 const KEPT_ANSWERS: usize = 32;

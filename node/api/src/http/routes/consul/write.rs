@@ -8,18 +8,18 @@ use kvs_core::decide::Condition;
 use kvs_core::json::{self, JsonError};
 use kvs_core::value::{ContentType, Value};
 use kvs_core::{Body, Key, KeyError, Right, Timestamp, UnixMillis};
+use kvs_runtime::node::Node;
+use kvs_storage::records::Revision;
 
 use super::error::LOCKS;
 use super::{ConsulError, check_parameters};
 use crate::http::handler::query::Query;
 use crate::http::handler::{acks, response};
 use crate::http::{Call, HandlerResult, Problem};
-use crate::node::Node;
 use crate::operations::acks::{AckParameters, Acks};
 use crate::operations::values::{self, offload_if_large};
 use crate::operations::write::{Change, Intent, commit};
 use crate::operations::{Error, absence, delete};
-use crate::storage::records::Revision;
 
 const SEVERAL_NODES: &str = "`cas` is not supported in a cluster of several nodes, since each decides on its own: two \
                              clients could both succeed; `consul_cas_in_cluster` allows it nevertheless";

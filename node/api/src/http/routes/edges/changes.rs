@@ -5,6 +5,7 @@ use std::time::Duration;
 use kvs_core::{Key, Prefix};
 use kvs_edge::invitation::MAX_PREFIXES;
 use kvs_edge::message::{Changes, Follow, MAX_KEYS, Response, Settlement, WAIT_SECONDS};
+use kvs_storage::records::Cursor as _;
 use tokio::time::Instant;
 
 use crate::http::handler::response::json;
@@ -15,7 +16,6 @@ use crate::operations::Error;
 use crate::operations::hub::delivery::{self, Announcer};
 use crate::operations::hub::mirror::{self, ANSWER_BYTES};
 use crate::operations::hub::{InvitedCaller, report};
-use crate::storage::records::Cursor as _;
 
 const BOUNDS: Bounds = Bounds { items: MAX_KEYS, bytes: ANSWER_BYTES };
 /// How often a node that is cut off checks whether that has ended.

@@ -8,6 +8,8 @@ use kvs_core::account::{AccountPath, Directory};
 use kvs_core::conflict::{Conflict, FieldValues, Winner};
 use kvs_core::fields::Field;
 use kvs_core::{Key, Prefix, UnixMillis, UserId, Version};
+use kvs_storage::records::{ConflictPosition, Cursor as _, View};
+use kvs_storage::store::StoreError;
 use serde_json::value::to_raw_value;
 use serde_json::{Value as Json, json};
 
@@ -18,8 +20,6 @@ use crate::http::routes::history;
 use crate::http::routes::keys::listing::rendered::api_value;
 use crate::http::{Call, HandlerResult};
 use crate::operations::history::author_name;
-use crate::storage::records::{ConflictPosition, Cursor as _, View};
-use crate::storage::store::StoreError;
 
 pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
     let limit = call.query.take_limit()?;

@@ -1,12 +1,12 @@
 //! `?at=`: reads of an earlier time.
 
 use kvs_core::{Kind, Prefix};
+use kvs_storage::records::{Gaps, Moment, View};
+use kvs_storage::store::StoreError;
 
 use crate::http::openapi::describe::{Description, switch, text_like};
 use crate::http::{Call, Problem};
 use crate::operations::{Error, history};
-use crate::storage::records::{Gaps, Moment, View};
-use crate::storage::store::StoreError;
 
 /// A time in the OpenAPI document. RFC 3339 is accepted, too.
 pub(crate) const TIME: &str = "^[0-9]{1,15}$";

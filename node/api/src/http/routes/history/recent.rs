@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use kvs_client::{Page, RecentVersion, RevisionOp};
 use kvs_core::{BodyKind, Head, Kind, Prefix, RecordId, Timestamp, UserId, VersionId};
+use kvs_storage::records::{Cursor as _, Recent, RecordPosition};
 
 use super::{RevisionCursor, past};
 use crate::http::handler::response::json;
 use crate::http::openapi::describe::{Description, text_like};
 use crate::http::{Call, HandlerResult};
 use crate::operations::{history, scopes};
-use crate::storage::records::{Cursor as _, Recent, RecordPosition};
 
 pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
     scopes::check_reads_within(&call.caller, &prefix)?;

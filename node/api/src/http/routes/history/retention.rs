@@ -4,13 +4,13 @@ use kvs_client::{Page, Retention, RetentionRequest};
 use kvs_core::Prefix;
 use kvs_core::retention::RetentionRule;
 use kvs_core::rules::RuleKind;
+use kvs_storage::local;
 
 use crate::http::handler::response::{json, no_content};
 use crate::http::handler::{acks, json_body, ttl};
 use crate::http::openapi::describe::{Description, response_with};
 use crate::http::{Call, HandlerResult};
 use crate::operations::{Error, history, rules};
-use crate::storage::local;
 
 pub(crate) async fn list(call: Call, asked: Prefix) -> HandlerResult {
     call.query.finish()?;

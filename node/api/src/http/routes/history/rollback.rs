@@ -2,6 +2,7 @@
 
 use kvs_client::RollbackPage;
 use kvs_core::{Kind, Prefix};
+use kvs_storage::records::RecordPosition;
 
 use super::past;
 use crate::http::handler::acks;
@@ -10,7 +11,6 @@ use crate::http::openapi::describe::{Description, switch, text, text_like};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::cursor_cipher::CursorCipher;
 use crate::operations::rollback::{self, RollbackRequest};
-use crate::storage::records::RecordPosition;
 
 /// `GET`: the preview.
 pub(crate) async fn preview(mut call: Call, prefix: Prefix) -> HandlerResult {

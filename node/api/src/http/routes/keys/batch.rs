@@ -8,6 +8,7 @@ mod results;
 use kvs_client::BatchResponse;
 use kvs_client::full::BatchRequest;
 use kvs_core::Key;
+use kvs_storage::writer::Receipt;
 
 use self::parse::{Batch, Operation};
 use crate::http::handler::{acks, json_body};
@@ -19,7 +20,6 @@ use crate::operations::absence::Doubt;
 use crate::operations::acks::{AckParameters, Acks};
 use crate::operations::values::offload_if_large;
 use crate::operations::write::{self, Atomic, Change, Intent, key_of};
-use crate::storage::writer::Receipt;
 
 /// `POST /kv/_batch`.
 pub(crate) async fn execute(mut call: Call) -> HandlerResult {

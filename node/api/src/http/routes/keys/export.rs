@@ -6,6 +6,8 @@ use http::{HeaderName, HeaderValue};
 use kvs_client::{JSON_CONTENT_TYPE, TreeItem};
 use kvs_core::Prefix;
 use kvs_formats::export::{Archive, Dialect, Format, Writer};
+use kvs_storage::records::{Entry, ListPosition, Page, TreeBounds};
+use kvs_storage::store::StoreError;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::listing::rendered::api_value;
@@ -17,8 +19,6 @@ use crate::http::openapi::describe::{
 use crate::http::routes::history::past::{self, ListTime};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::Error;
-use crate::storage::records::{Entry, ListPosition, Page, TreeBounds};
-use crate::storage::store::StoreError;
 
 const ZIP: &str = "application/zip";
 const YAML: &str = "application/yaml";

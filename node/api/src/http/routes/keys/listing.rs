@@ -6,15 +6,13 @@ pub(crate) mod tree;
 
 use kvs_client::{ItemMetadata, JSON_CONTENT_TYPE, ListItem, Page as PageView};
 use kvs_core::{Key, Prefix};
+use kvs_storage::records::{BadCursor, Child, Cursor, ListPosition, Page, SearchPosition, Summary};
 
 use crate::http::handler::response::{ListBody, with_type};
 use crate::http::openapi::describe::{Description, switch, text};
 use crate::http::routes::history::past::{self, ListTime};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::cursor_cipher::CursorCipher;
-use crate::storage::records::{
-    BadCursor, Child, Cursor, ListPosition, Page, SearchPosition, Summary,
-};
 
 /// The description of the parameter `hidden`.
 const HIDDEN: &str = "Add the field `hidden`: whether there are values at or below the prefix now that the caller may \

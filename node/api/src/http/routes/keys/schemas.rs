@@ -6,12 +6,13 @@ use std::time::Duration;
 use kvs_client::{Page, SchemaItem, Validation, Violation};
 use kvs_core::rules::RuleKind;
 use kvs_core::{Body, Key, Prefix};
+use kvs_runtime::database::schemas::{SchemaRule, StoredSchema};
 use kvs_schema::KeyPattern;
+use kvs_storage::records::{Entry, ListPosition, TreeBounds};
 use kvs_system::time::monotonic;
 
 use super::listing::take_after;
 use super::listing::tree::MAX_DEPTH;
-use crate::database::schemas::{SchemaRule, StoredSchema};
 use crate::http::handler::query::MAX_ITEMS;
 use crate::http::handler::response::{json, no_content};
 use crate::http::handler::{acks, json_body, value};
@@ -22,7 +23,6 @@ use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::acks::Acks;
 use crate::operations::cursor_cipher::CursorCipher;
 use crate::operations::{Error, rules, scopes};
-use crate::storage::records::{Entry, ListPosition, TreeBounds};
 
 /// A page of violations ends after this time, since each value can take a second.
 const PAGE_TIME: Duration = Duration::from_secs(1);

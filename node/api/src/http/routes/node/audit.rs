@@ -5,16 +5,16 @@ use std::net::Ipv6Addr;
 use kvs_client::{AuditEntry, AuditHead, AuditPage, AuditPeer};
 use kvs_core::audit::{Entry, Event, Hash, KeyHash, KeyHasher, Outcome, SignedTreeHead, Subject};
 use kvs_core::{Key, NodeId, RecordId, UnixMillis};
+use kvs_runtime::node::Node;
+use kvs_storage::audit_log::{LogReader, ObservedLog, ProofError, PublicKey, hex};
+use kvs_storage::local;
+use kvs_storage::store::{Read, StoreError};
 
 use crate::http::handler::query::{MAX_ITEMS, Query};
 use crate::http::handler::response::json;
 use crate::http::openapi::describe::{Description, count, switch, text};
 use crate::http::{Call, HandlerResult, Problem};
-use crate::node::Node;
 use crate::operations::Error;
-use crate::storage::audit_log::{LogReader, ObservedLog, ProofError, PublicKey, hex};
-use crate::storage::local;
-use crate::storage::store::{Read, StoreError};
 
 /// The largest integer that every JSON parser reads exactly.
 const MAX_NUMBER: usize = (1 << 53) - 1;

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use http::StatusCode;
 use kvs_client::{BackupStarted, BackupStatus, Backups as BackupList};
+use kvs_runtime::backup::storage::BackupStorageError;
+use kvs_runtime::backup::{BackupName, Backups, BeginError, Found};
+use kvs_runtime::node::Node;
 
-use crate::backup::storage::BackupStorageError;
-use crate::backup::{BackupName, Backups, BeginError, Found};
 use crate::http::handler::response::{json, json_with_status, no_content};
 use crate::http::openapi::describe::{Description, response_with};
 use crate::http::{Call, HandlerResult, Problem};
-use crate::node::Node;
 use crate::operations::Error;
 
 /// `GET /api/backups`.

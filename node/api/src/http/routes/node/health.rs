@@ -6,14 +6,14 @@ use http::HeaderValue;
 use kvs_client::BUILD_PROFILE_HEADER;
 use kvs_client::full::Health;
 use kvs_core::Right;
+use kvs_runtime::cluster::{self, Cluster};
+use kvs_runtime::database::admin::Departure;
+use kvs_runtime::node::problems::Stops;
+use kvs_runtime::node::{Node, Unwritable};
 
-use crate::cluster::{self, Cluster};
-use crate::database::admin::Departure;
 use crate::http::handler::response::json;
 use crate::http::openapi::describe::Description;
 use crate::http::{Call, HandlerResult};
-use crate::node::problems::Stops;
-use crate::node::{Node, Unwritable};
 use crate::operations::Error;
 use crate::operations::write::check_disk;
 

@@ -12,6 +12,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::StatusCode;
+use kvs_runtime::database::ReadError;
+use kvs_runtime::node::problems::Problems;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
@@ -19,11 +21,9 @@ use prometheus_client::registry::Registry;
 use self::problems::ProblemCounts;
 use self::requests::RequestMetrics;
 use self::scrape::Scrape;
-use crate::database::ReadError;
 use crate::http::handler::response::with_type;
 use crate::http::openapi::describe::{Description, response_with, text};
 use crate::http::{Call, HandlerResult, Problem, ROUTES, Route};
-use crate::node::problems::Problems;
 use crate::operations::Error;
 use crate::operations::cluster::status_of;
 

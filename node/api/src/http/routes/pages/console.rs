@@ -29,13 +29,17 @@ const PAGE: &str = "index.html";
 
 /// Each file with its name and type.
 static FILES: [(&str, &str, &[u8]); 7] = [
-    (PAGE, "text/html; charset=utf-8", include_bytes!("../../../../console/dist/index.html")),
-    ("console.js", SCRIPT, include_bytes!("../../../../console/dist/console.js")),
-    ("editor.js", SCRIPT, include_bytes!("../../../../console/dist/editor.js")),
-    ("timeline.js", SCRIPT, include_bytes!("../../../../console/dist/timeline.js")),
-    ("yaml.js", SCRIPT, include_bytes!("../../../../console/dist/yaml.js")),
-    ("style.css", "text/css; charset=utf-8", include_bytes!("../../../../console/dist/style.css")),
-    ("icon.svg", "image/svg+xml", include_bytes!("../../../../console/dist/icon.svg")),
+    (PAGE, "text/html; charset=utf-8", include_bytes!("../../../../../console/dist/index.html")),
+    ("console.js", SCRIPT, include_bytes!("../../../../../console/dist/console.js")),
+    ("editor.js", SCRIPT, include_bytes!("../../../../../console/dist/editor.js")),
+    ("timeline.js", SCRIPT, include_bytes!("../../../../../console/dist/timeline.js")),
+    ("yaml.js", SCRIPT, include_bytes!("../../../../../console/dist/yaml.js")),
+    (
+        "style.css",
+        "text/css; charset=utf-8",
+        include_bytes!("../../../../../console/dist/style.css"),
+    ),
+    ("icon.svg", "image/svg+xml", include_bytes!("../../../../../console/dist/icon.svg")),
 ];
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 

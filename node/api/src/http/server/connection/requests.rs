@@ -13,13 +13,13 @@ use futures_util::future::{BoxFuture, Either};
 use hyper::body::Incoming;
 use hyper::header::{CONNECTION, HeaderValue};
 use hyper::{Method, Request, Response, Version};
+use kvs_runtime::node::Node;
+use kvs_storage::caller::Certificate;
 use tower::Service as _;
 
 use crate::http::server::cors;
 use crate::http::server::socket::UnreadBytes;
 use crate::http::{self, App, BodyUnread};
-use crate::node::Node;
-use crate::storage::caller::Certificate;
 
 /// Passes the requests of a connection to the API.
 pub(super) struct Requests {

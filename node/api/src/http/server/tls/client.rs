@@ -5,11 +5,10 @@ use std::sync::Arc;
 use kvs_config::ClientName;
 use kvs_core::account::Name;
 use kvs_core::token::{Period, UnixSeconds};
+use kvs_storage::caller::{Certificate, ExternalIdentity};
 use rustls::pki_types::CertificateDer;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
-
-use crate::storage::caller::{Certificate, ExternalIdentity};
 
 /// The issuer in [`ExternalIdentity`].
 const ISSUER: &str = "client certificate";

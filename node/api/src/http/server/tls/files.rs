@@ -114,7 +114,7 @@ fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
 }
 
 fn revocations(path: &Path) -> Result<Vec<CertificateRevocationListDer<'static>>, TlsError> {
-    all(REVOCATIONS, path).map(crate::node::expiry::newest_first)
+    all(REVOCATIONS, path).map(kvs_runtime::node::expiry::newest_first)
 }
 
 fn all<T: PemObject>(what: &'static str, path: &Path) -> Result<Vec<T>, TlsError> {

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use kvs_core::codec::RowHead;
 use smallvec::SmallVec;
 
-use crate::storage::store::{Cached, Change, RowList};
+use crate::store::{Cached, Change, RowList};
 
 /// Short keys are in the nodes of the tree, so that a search follows no pointer to compare them.
 type RowKey = SmallVec<[u8; 31]>;

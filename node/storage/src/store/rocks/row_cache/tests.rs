@@ -3,7 +3,7 @@ use proptest::prelude::*;
 
 use super::table::{BULK_ROWS, MAX_ROW};
 use super::*;
-use crate::storage::store::{Flush, MemoryStore, OwnedRow, Read, Store};
+use crate::store::{Flush, MemoryStore, OwnedRow, Read, Store};
 
 impl Source for MemoryStore {
     fn sequence(&self) -> u64 {

@@ -1,10 +1,10 @@
 //! The text of server-sent events.
 
 use bytes::Bytes;
+use kvs_storage::records::{ChangesCursor, Cursor as _};
+use kvs_storage::store::StoreError;
 
 use crate::http::routes::changes::{Encoded, Item, ValueFormat};
-use crate::storage::records::{ChangesCursor, Cursor as _};
-use crate::storage::store::StoreError;
 
 /// Larger values are not copied for each stream.
 const COPIED_BYTES: usize = 1 << 10;

@@ -9,6 +9,7 @@ use futures_util::{Stream, StreamExt as _, stream};
 use kvs_client::Reset;
 use kvs_core::VersionId;
 use kvs_core::fields::Field;
+use kvs_storage::records::{Change, ChangesCursor, Cursor as _};
 use serde::Serialize;
 use tokio::time::Instant;
 
@@ -18,7 +19,6 @@ use super::signals::Contact;
 use crate::http::Problem;
 use crate::http::routes::changes::{Batch, Bounds, Watcher};
 use crate::operations::Error;
-use crate::storage::records::{Change, ChangesCursor, Cursor as _};
 
 /// How often an idle stream sends its cursor. Clients and proxies often time out after a minute.
 const IDLE_INTERVAL: Duration = Duration::from_secs(15);

@@ -6,11 +6,11 @@
 use std::time::Duration;
 
 use http::{HeaderMap, HeaderName, HeaderValue};
+use kvs_storage::records::{ChangesCursor, Cursor as _};
 
 use super::signals::parse_seconds;
 use crate::http::request::session::preference;
 use crate::http::request::strict;
-use crate::storage::records::{ChangesCursor, Cursor as _};
 
 pub(crate) const PREFERENCE_APPLIED: HeaderName = HeaderName::from_static("preference-applied");
 

@@ -4,8 +4,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
+use kvs_storage::records::{LocalPosition, SharedChange, SharedProgress};
+
 use crate::http::routes::changes::Encoded;
-use crate::storage::records::{LocalPosition, SharedChange, SharedProgress};
 
 /// About how much memory an event takes besides its text.
 const EVENT_BYTES: usize = 512;

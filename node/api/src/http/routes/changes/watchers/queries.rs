@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use kvs_core::consul::PrefixMap;
 use kvs_core::{Key, Kind, Prefix};
+use kvs_runtime::node::Node;
+use kvs_storage::records::{Operation, SharedChange};
 use tokio::sync::watch;
 
 use super::{Watchers, row_of};
-use crate::node::Node;
-use crate::storage::records::{Operation, SharedChange};
 
 #[derive(Default)]
 pub(super) struct Queries {

@@ -5,16 +5,16 @@ use std::task::Waker;
 use std::time::Duration;
 
 use kvs_core::UnixMillis;
+use kvs_runtime::cluster::replication::EngineSnapshot;
+use kvs_runtime::node::Node;
+use kvs_storage::caller::Caller;
+use kvs_storage::records::{LocalPosition, SharedProgress};
 use kvs_system::log_throttle::LogThrottle;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::{Event, Watchers};
-use crate::cluster::replication::EngineSnapshot;
 use crate::http::routes::changes::Encoded;
-use crate::node::Node;
-use crate::storage::caller::Caller;
-use crate::storage::records::{LocalPosition, SharedProgress};
 
 /// Changes that are read at a time.
 const BATCH_SIZE: usize = 1_024;

@@ -6,19 +6,19 @@ use kvs_core::{
     Body, Command, ContentType, Format, Meta, NodeId, Origin, Superseded, Timestamp, UnixMillis,
     Value, Version,
 };
+use kvs_runtime::node::running::Running;
+use kvs_storage::caller::Caller;
+use kvs_storage::records::ChangesCursor;
+use kvs_storage::store::MemoryStore;
+use kvs_storage::writer::Write;
 use tempfile::TempDir;
 
 use crate::http::handler::query::Query;
 use crate::http::routes::changes::{Batch, Bounds, ValueFormat, Watcher, sse};
 use crate::http::{App, Call};
-use crate::node::running::Running;
 use crate::operations::session::SessionState;
 use crate::operations::values::new_version_id;
 use crate::operations::{ClientAddress, Context};
-use crate::storage::caller::Caller;
-use crate::storage::records::ChangesCursor;
-use crate::storage::store::MemoryStore;
-use crate::storage::writer::Write;
 
 use super::*;
 

@@ -5,6 +5,8 @@ use std::io::Write as _;
 use http::StatusCode;
 use kvs_client::JSON_CONTENT_TYPE;
 use kvs_core::{Body, Key, Right};
+use kvs_storage::records::View;
+use kvs_storage::writer::Receipt;
 
 use super::Finished;
 use crate::http::handler::response::with_type;
@@ -12,8 +14,6 @@ use crate::http::handler::value;
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::absence::Doubt;
 use crate::operations::{Error, denial};
-use crate::storage::records::View;
-use crate::storage::writer::Receipt;
 
 /// Bytes of a typical result, for the initial capacity.
 const TYPICAL_SIZE: usize = 112;

@@ -7,11 +7,11 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use kvs_client::Value;
 use kvs_core::{Body, Version, json};
+use kvs_storage::records::Entry;
+use kvs_storage::store::StoreError;
 use serde_json::value::RawValue;
 
 use crate::http::handler::value::write_identity;
-use crate::storage::records::Entry;
-use crate::storage::store::StoreError;
 
 /// A value as part of a JSON text.
 pub(crate) enum RenderedValue {

@@ -2,6 +2,8 @@
 
 use kvs_client::{JSON_CONTENT_TYPE, More, NestedTree, Page as PageView, TreeItem};
 use kvs_core::Prefix;
+use kvs_storage::records::{Entry, ListPosition, TreeBounds, View};
+use kvs_storage::store::StoreError;
 use utoipa::openapi::RefOr;
 use utoipa::openapi::schema::{OneOfBuilder, Schema};
 
@@ -16,8 +18,6 @@ use crate::http::openapi::describe::{
 use crate::http::routes::history::past::{self, ListTime};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::cursor_cipher::CursorCipher;
-use crate::storage::records::{Entry, ListPosition, TreeBounds, View};
-use crate::storage::store::StoreError;
 
 /// Items on a page: by default, and at most.
 const DEFAULT_ITEMS: usize = 500;

@@ -6,11 +6,11 @@ use std::fmt;
 use kvs_client::full::{ClusterStatus, PeerStatus, Phase, SiteStatus, StreamState};
 use kvs_network::failure_detector;
 use kvs_network::peer::{PeerMetrics, PeerRoute, RefusalReason};
+use kvs_runtime::cluster::replication;
+use kvs_runtime::cluster::{Cluster, phase_name};
 
 use super::encoder::{BYTES, MetricsEncoder, SECONDS, load};
 use super::scrape::Scrape;
-use crate::cluster::replication;
-use crate::cluster::{Cluster, phase_name};
 
 /// The most peers that are reported, to bound the size of the response.
 const MAX_PEERS: usize = 1_000;

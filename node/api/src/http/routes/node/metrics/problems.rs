@@ -2,11 +2,11 @@
 
 use std::fmt;
 
+use kvs_runtime::node::problems::Problems;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 
 use super::encoder::MetricsEncoder;
-use crate::node::problems::Problems;
 
 #[derive(Debug)]
 pub(super) struct ProblemCounts(pub(super) Problems);

@@ -8,15 +8,15 @@ use std::time::Duration;
 use kvs_client::full::ClusterStatus;
 use kvs_core::{NodeId, Superseded};
 use kvs_edge::status::EdgeStatus;
+use kvs_runtime::audit::PeerLogMetrics;
+use kvs_runtime::node::{DenialCounts, HealthMode, Node};
+use kvs_storage::store::free_space;
 use kvs_system::memory::resident_bytes;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 
 use super::encoder::{BYTES, MetricsEncoder, SECONDS, load};
-use crate::audit::PeerLogMetrics;
 use crate::http::app::SharedState;
-use crate::node::{DenialCounts, HealthMode, Node};
-use crate::storage::store::free_space;
 
 #[derive(Debug)]
 pub(super) struct Scrape {
