@@ -88,6 +88,7 @@ impl Watchers {
     }
 }
 
+#[expect(clippy::disallowed_methods, reason = "this crate does not depend on kvs-system")]
 async fn on_thread<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, TargetError> + Send + 'static,
 ) -> Result<T, TargetError> {

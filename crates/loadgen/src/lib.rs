@@ -4,6 +4,8 @@
 //! connections, and measures their [`latency`]. A [`proxy`] stands for the network between two sites.
 
 pub mod latency;
+#[cfg(feature = "node")]
+pub mod node;
 pub mod number;
 pub mod proxy;
 mod run;

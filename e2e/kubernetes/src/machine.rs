@@ -12,6 +12,7 @@ pub(crate) fn is_installed(program: &str) -> bool {
 }
 
 /// Runs a command and returns its output.
+#[expect(clippy::disallowed_methods, reason = "this crate does not depend on kvs-system")]
 pub(crate) async fn run(program: &Path, arguments: &[&str]) -> Result<String, Failure> {
     let mut command = Command::new(program);
     command.args(arguments);

@@ -1,22 +1,20 @@
 //! `kvs bench`.
 
-mod target;
-
 use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
-use kvs_client::Client;
+use kvs_client::{Client, ClientError};
 use kvs_load::latency::Latency;
+use kvs_load::node::{self, Node};
 use kvs_load::number::{float, whole};
 use kvs_load::schedule::{Pace, Window};
 use kvs_load::workload::{KeyChoice, Workload};
-use kvs_load::{Figures, Load, fill, run};
+use kvs_load::{Figures, Load, LoadError};
 use kvs_system::config::Environment;
 use kvs_system::profile;
 use serde::Serialize;
 
-use self::target::Node;
 use crate::output::{self, Table};
 use crate::remote::Remote;
 use crate::{CommandResult, Failure};
@@ -73,7 +71,7 @@ impl Bench {
         let load = self.load(Node { clients: clients?, prefix: self.prefix.clone() });
         // Connections stay on the thread that opened them, so preparing the keys needs a client of its own.
         let client = connect()?;
-        if target::has_keys(&client, &self.prefix).await? {
+        if node::has_keys(&client, &self.prefix).await? {
             let prefix = &self.prefix;
             return Err(Failure::new(format!(
                 "there are keys below {prefix}; choose an empty --prefix"
@@ -86,14 +84,9 @@ impl Bench {
         if !self.remote.json {
             output::notice(format_args!("writing {} keys below {}", self.keys, self.prefix));
         }
-        let measured = async {
-            let node = Node { clients: [client.clone()].into(), prefix: self.prefix.clone() };
-            fill(node, &load.workload, 0..load.workload.keys).await?;
-            run(&load).await
-        }
-        .await;
-        target::delete_keys(&client, &load.workload).await?;
-        let report = Report::new(&measured.map_err(target::failure)?, load.window.length);
+        let measured = node::measure(&load, client.clone()).await;
+        node::delete_keys(&client, &load.workload).await?;
+        let report = Report::new(&measured.map_err(failure)?, load.window.length);
         if self.remote.json { output::json(&report) } else { self.print(&report) }
     }
 
@@ -135,6 +128,14 @@ impl Bench {
             0 => Ok(()),
             failed => output::line(format_args!("{failed} requests failed")),
         }
+    }
+}
+
+/// Keeps the exit code and the hints of a failed request.
+fn failure(error: LoadError<ClientError>) -> Failure {
+    match error {
+        LoadError::Connect { source, .. } | LoadError::Fill { source, .. } => source.into(),
+        LoadError::Start(_) | LoadError::Lost => error.into(),
     }
 }
 

@@ -3,6 +3,7 @@
 //! `node/src/commands.rs` lists all commands, and has those that run a node or open its files.
 
 mod acks;
+mod blocking;
 pub mod difference;
 pub mod failure;
 pub mod format;
@@ -55,15 +56,7 @@ pub mod conflicts;
 pub mod member;
 pub mod site;
 
+pub use self::blocking::{RunBlocking, block_on};
 pub use self::failure::Failure;
 
 pub type CommandResult = Result<(), Failure>;
-
-/// Runs a command that waits for the network, on this thread.
-pub fn block_on(command: impl Future<Output = CommandResult>) -> CommandResult {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let result = runtime.block_on(command);
-    // The lookup of the name of a node that was not used may still run.
-    runtime.shutdown_background();
-    result
-}

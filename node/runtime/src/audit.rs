@@ -195,7 +195,7 @@ impl Audit {
         let mut ticks = kvs_system::time::ticks(SIGN_EVERY);
         while shutdown.run_until_cancelled(ticks.tick()).await.is_some() {
             let audit = self.clone();
-            match tokio::task::spawn_blocking(move || audit.maintain()).await {
+            match kvs_system::task::spawn_blocking(move || audit.maintain()).await {
                 Ok(Err(AuditError::Writer(SubmitError::Stopping))) => return,
                 Ok(Err(error)) => {
                     static FAILURES: LogThrottle<()> = LogThrottle::new();

@@ -201,7 +201,7 @@ impl Backups {
         progress: Arc<Progress>,
     ) {
         let began = monotonic();
-        let making = tokio::task::spawn_blocking({
+        let making = kvs_system::task::spawn_blocking({
             let (backups, database, name) = (self.clone(), database.clone(), name.clone());
             move || {
                 let options = create::CreateOptions {
@@ -282,7 +282,7 @@ impl Backups {
     /// The time of this node's last backup, which also becomes part of the status. Backups dated in the future are ignored.
     async fn find_last(self: &Arc<Self>, database: &Database) -> Option<UnixMillis> {
         let backups = self.clone();
-        let finding = tokio::task::spawn_blocking(move || backups.find());
+        let finding = kvs_system::task::spawn_blocking(move || backups.find());
         let found =
             match database.lifecycle().ending_tasks().run_until_cancelled(finding).await?.ok()? {
                 Ok(found) => found,

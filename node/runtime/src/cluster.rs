@@ -210,7 +210,7 @@ impl Cluster {
         let thread = self.engine_thread.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(thread) = thread {
             // A panic was logged when it happened.
-            let _ = tokio::task::spawn_blocking(move || thread.join()).await;
+            let _ = kvs_system::task::spawn_blocking(move || thread.join()).await;
         }
     }
 }

@@ -145,7 +145,7 @@ impl Database {
     pub async fn set_read_only(self: &Arc<Self>, read_only: bool) -> Result<(), SubmitError> {
         let database = self.clone();
         let row = local::read_only_row(read_only);
-        let saving = tokio::task::spawn_blocking(move || {
+        let saving = kvs_system::task::spawn_blocking(move || {
             database.writer.merge_blocking(Vec::new(), vec![row], Flush::Synced).map(drop)
         });
         saving.await.unwrap_or(Err(SubmitError::Stopping))?;

@@ -345,7 +345,7 @@ impl Writer {
     /// applied meanwhile.
     pub async fn purge(&self, horizon: Timestamp) -> Result<u64, SubmitError> {
         let writer = self.clone();
-        let purging = tokio::task::spawn_blocking(move || writer.purge_blocking(horizon));
+        let purging = kvs_system::task::spawn_blocking(move || writer.purge_blocking(horizon));
         purging.await.unwrap_or(Err(SubmitError::Stopping))
     }
 

@@ -11,5 +11,6 @@ pub mod logging;
 pub mod memory;
 pub mod open_files;
 pub mod profile;
+pub mod task;
 pub mod text;
 pub mod time;

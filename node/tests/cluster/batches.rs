@@ -152,7 +152,7 @@ async fn commands_never_mix_two_batches_of_several_prefixes() {
     let reader = User::of(&[&node]);
     let read = move || (0..20).map(|_| reader.output(&["env", "one", "two", "--json"])).collect();
     let reading = async {
-        let outputs: Result<Vec<String>, _> = tokio::task::spawn_blocking(read).await;
+        let outputs: Result<Vec<String>, _> = kvs_system::task::spawn_blocking(read).await;
         wait::until("it has rendered often", async || render.output().lines().count() > 20).await;
         is_done.store(true, Ordering::Relaxed);
         outputs.unwrap()

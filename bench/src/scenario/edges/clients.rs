@@ -31,6 +31,7 @@ pub(super) struct Writes {
 
 impl Writes {
     /// The clients have their own thread, so that they do not queue behind simulated edges.
+    #[expect(clippy::disallowed_methods, reason = "this crate does not depend on kvs-system")]
     pub(super) async fn during(
         hub: Endpoint,
         work: impl Future<Output = Result<()>>,

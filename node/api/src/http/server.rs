@@ -13,6 +13,7 @@ use std::os::fd::AsRawFd as _;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use kvs_config::Settings;
 use kvs_runtime::node::Node;
 use tokio::net::{TcpListener, TcpStream};
@@ -77,17 +78,14 @@ impl Server {
 
     /// Serves the API until `shutdown`. Then refuses new connections, ends streams, and finishes open requests. Closes
     /// connections that are still open after `drain_timeout`.
-    pub fn serve(
-        self,
-        node: Arc<Node>,
-        shutdown: CancellationToken,
-    ) -> impl Future<Output = ()> + Send {
+    pub fn serve(self, node: Arc<Node>, shutdown: CancellationToken) -> BoxFuture<'static, ()> {
         // The limit at the start: one that is lowered for a moment would refuse clients for ever.
         let files = OpenFiles::current();
         // At once, since the node may say that it is ready before the future is first polled.
         let data_dir = node.database().settings().data_dir.clone();
         let admin_listener = admin_socket::listen(&data_dir);
-        async move {
+        // A future is compiled in the crate that polls or boxes it, and `make run` does not optimize the caller.
+        Box::pin(async move {
             let drain_timeout = node.database().settings().drain_timeout.into();
             if let Some(tls) = &self.tls {
                 node.database()
@@ -121,7 +119,7 @@ impl Server {
             tokio::join!(accept_until(self.listener, begin, &shutdown), admin_socket);
             node.database().lifecycle().finishing_requests().cancel();
             finish_requests(connections, drain_timeout).await;
-        }
+        })
     }
 }
 

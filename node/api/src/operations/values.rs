@@ -25,7 +25,7 @@ pub(crate) async fn offload_if_large<T: Send + 'static>(
     if size <= SMALL_BODY {
         return Ok(work());
     }
-    Ok(tokio::task::spawn_blocking(work).await.map_err(ReadError::from)?)
+    Ok(kvs_system::task::spawn_blocking(work).await.map_err(ReadError::from)?)
 }
 
 /// Builds a value: checks it against the limits and compresses it if configured.

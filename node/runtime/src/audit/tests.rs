@@ -139,7 +139,7 @@ async fn maintain(node: &Arc<Node>) {
 
 async fn try_to_maintain(node: &Arc<Node>) -> Result<(), AuditError> {
     let node = node.clone();
-    tokio::task::spawn_blocking(move || node.database().audit().maintain()).await.unwrap()
+    kvs_system::task::spawn_blocking(move || node.database().audit().maintain()).await.unwrap()
 }
 
 /// The row of an entry: its leaf hash, then the entry.

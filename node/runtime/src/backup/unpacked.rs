@@ -93,7 +93,7 @@ impl Unpacked {
         let (name, into, reserve) =
             (entry.name.clone(), folder.clone(), settings.disk_reserve.as_len() as u64);
         let keeping = async {
-            let unpacking = tokio::task::spawn_blocking(move || {
+            let unpacking = kvs_system::task::spawn_blocking(move || {
                 unpack(&*storage, &name, &into, reserve).map_err(|error| with_causes(&error))
             });
             let _ =
@@ -102,7 +102,7 @@ impl Unpacked {
         };
         entry.unwanted.run_until_cancelled(keeping).await;
         self.lock().retain(|other| !Arc::ptr_eq(other, &entry));
-        let removing = tokio::task::spawn_blocking(move || {
+        let removing = kvs_system::task::spawn_blocking(move || {
             drop(entry);
             create::remove(&folder)
         });

@@ -91,7 +91,7 @@ async fn save(database: &Arc<Database>, changed: BTreeMap<NodeId, ObservedLog>) 
         return;
     }
     let saving = database.clone();
-    let saved = tokio::task::spawn_blocking(move || saving.audit().save_peers(changed)).await;
+    let saved = kvs_system::task::spawn_blocking(move || saving.audit().save_peers(changed)).await;
     if let Ok(Err(error)) = saved {
         tracing::warn!(%error, "heads of other nodes' audit logs were not saved; trying again");
     }

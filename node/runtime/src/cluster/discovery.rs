@@ -176,7 +176,7 @@ impl Discovery {
         let store = self.database.shared_store();
         let addresses = self.addresses.clone();
         let save = move || local::cluster::save_addresses(&*store, &addresses).map(|()| addresses);
-        if let Ok(Ok(saved)) = tokio::task::spawn_blocking(save).await {
+        if let Ok(Ok(saved)) = kvs_system::task::spawn_blocking(save).await {
             self.saved = saved;
         }
     }

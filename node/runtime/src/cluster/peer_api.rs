@@ -165,7 +165,7 @@ impl PeerApi {
     async fn audit_head(&self, peer: Option<NodeId>, body: &[u8]) -> Reply {
         let request: audit_log::HeadRequest = parse(body)?;
         let audit = self.database.audit().clone();
-        let reading = tokio::task::spawn_blocking(move || audit.answer(peer, request));
+        let reading = kvs_system::task::spawn_blocking(move || audit.answer(peer, request));
         match reading.await {
             Ok(Ok(Some(head))) => Ok(json(&head)),
             Ok(Ok(None)) => Err(ErrorReply::of(ErrorCode::SwitchedOff, "it keeps no audit log")),
@@ -191,7 +191,7 @@ async fn serve_from_store(
     is_link: bool,
 ) -> Option<PeerResponse> {
     let snapshot = engine.latest().clone();
-    let serving = tokio::task::spawn_blocking(move || {
+    let serving = kvs_system::task::spawn_blocking(move || {
         let host = NodeHost::for_serving(&database, &snapshot);
         let check = if is_link { snapshot.peer_check.for_link() } else { snapshot.peer_check };
         engine::serve(request, &check, &host)

@@ -35,7 +35,7 @@ impl Cluster {
     ) -> Result<Option<ClusterStatus>, ReadError> {
         let counting = {
             let database = database.clone();
-            tokio::task::spawn_blocking(move || {
+            kvs_system::task::spawn_blocking(move || {
                 let unpurged =
                     count_unpurged(database.store(), Timestamp::at(database.times().timestamp));
                 (unpurged, kept::list(&database.settings().data_dir))

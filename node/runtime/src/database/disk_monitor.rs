@@ -143,14 +143,14 @@ async fn check(database: &Database, was_hung: bool) -> Finding {
         test_speed(database).await;
     }
     let store = database.store.clone();
-    let examining = tokio::task::spawn_blocking(move || examine(&*store, was_hung));
+    let examining = kvs_system::task::spawn_blocking(move || examine(&*store, was_hung));
     // A panic was logged, and is no sign of a broken disk.
     examining.await.unwrap_or(Finding::State(None))
 }
 
 async fn test_speed(database: &Database) {
     let store = database.store.clone();
-    let testing = tokio::task::spawn_blocking(move || {
+    let testing = kvs_system::task::spawn_blocking(move || {
         let began = monotonic();
         store.probe_disk().is_ok() && began.elapsed() >= SLOW_WRITE
     });

@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use tokio::runtime::Handle;
 use tokio::sync::SetOnce;
 use tokio::task::JoinHandle;
@@ -116,11 +117,13 @@ impl Lifecycle {
         &self,
         task: impl Future<Output = T> + Send + 'static,
     ) -> JoinHandle<T> {
-        self.tasks.spawn(task)
+        // Tasks are boxed, since Tokio's code is compiled again for each type: see `kvs_system::task`.
+        self.tasks.spawn(task.boxed())
     }
 
     /// Runs a task that may be interrupted anywhere, until [`Self::ending_tasks`] is cancelled.
     pub fn spawn_until_stop(&self, task: impl Future<Output: Send> + Send + 'static) {
+        let task = task.map(drop).boxed();
         self.spawn(self.ending_tasks.clone().run_until_cancelled_owned(task));
     }
 
@@ -135,7 +138,7 @@ impl Lifecycle {
         runtime: &Handle,
         task: impl Future<Output = T> + Send + 'static,
     ) {
-        drop(self.tasks.spawn_on(task, runtime));
+        drop(self.tasks.spawn_on(task.map(drop).boxed(), runtime));
     }
 
     pub(crate) const fn tasks(&self) -> &TaskTracker {

@@ -151,7 +151,8 @@ impl Database {
         read: impl FnOnce(&View<'_>) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<(T, Session), ReadError> {
         let (database, caller) = (self.clone(), caller.clone());
-        Ok(tokio::task::spawn_blocking(move || database.read_snapshot(&caller, read)).await??)
+        Ok(kvs_system::task::spawn_blocking(move || database.read_snapshot(&caller, read))
+            .await??)
     }
 
     /// Lets `read` see a snapshot with the caller's permissions. It may wait for the disk.

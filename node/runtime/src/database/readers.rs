@@ -71,7 +71,7 @@ impl Readers {
             queue.idle_threads += 1;
             drop(queue);
             let pool = self.0.clone();
-            tokio::task::spawn_blocking(move || pool.work());
+            kvs_system::task::spawn_blocking(move || pool.work());
         }
     }
 }

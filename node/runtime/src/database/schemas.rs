@@ -138,7 +138,7 @@ impl Schemas {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ReadError> {
         let permit = self.threads.clone().acquire_owned().await;
-        let working = tokio::task::spawn_blocking(move || {
+        let working = kvs_system::task::spawn_blocking(move || {
             let _until_done = permit;
             work()
         });

@@ -41,7 +41,7 @@ pub(crate) async fn reclaim_space(database: Arc<Database>) {
             }
             reclaiming.store.reclaim(&stopped)
         };
-        if let Ok(Err(error)) = tokio::task::spawn_blocking(reclaim).await {
+        if let Ok(Err(error)) = kvs_system::task::spawn_blocking(reclaim).await {
             static FAILURES: LogThrottle<()> = LogThrottle::new();
             if let Some(withheld) = FAILURES.admit(()) {
                 tracing::warn!(%error, withheld, "cannot compact the store");
@@ -83,7 +83,7 @@ async fn scrub_part(
     at: &ScrubPosition,
 ) -> Result<(Scrubbed, ScrubPosition), SubmitError> {
     let (store, digest, part) = (database.store.clone(), database.digest.clone(), at.clone());
-    match tokio::task::spawn_blocking(move || part.check(&*store, &digest)).await {
+    match kvs_system::task::spawn_blocking(move || part.check(&*store, &digest)).await {
         Ok(Ok(Some(next))) => Ok((Scrubbed::default(), next)),
         Ok(Err(error)) => Err(error.into()),
         Ok(Ok(None)) | Err(_) => database.writer.scrub(at.clone()).await,
@@ -94,7 +94,7 @@ async fn scrub_part(
 pub(crate) async fn save_time(database: Arc<Database>) {
     while database.lifecycle().pause(PURGE_EVERY).await.is_some() {
         let saving = database.clone();
-        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || saving.save_time()).await {
+        if let Ok(Err(error)) = kvs_system::task::spawn_blocking(move || saving.save_time()).await {
             tracing::debug!(%error, "cannot save the running time");
         }
     }
@@ -121,7 +121,7 @@ pub(crate) async fn prune(database: Arc<Database>) {
 
 async fn prune_all(database: &Database) -> Result<(), SubmitError> {
     let store = database.store.clone();
-    let reading = tokio::task::spawn_blocking(move || local::retentions(&*store));
+    let reading = kvs_system::task::spawn_blocking(move || local::retentions(&*store));
     let retentions = reading.await.map_err(|_stopped| SubmitError::Stopping)??;
     for (prefix, retention) in retentions.iter().collect::<Vec<_>>() {
         let mut next = Some(Pruning::new(prefix, retention.period.is_zero()));

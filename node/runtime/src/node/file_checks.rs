@@ -165,7 +165,7 @@ impl Checks {
         step: impl FnOnce(&Self) -> T + Send + 'static,
     ) -> Option<T> {
         let checks = self.clone();
-        tokio::task::spawn_blocking(move || step(&checks)).await.ok()
+        kvs_system::task::spawn_blocking(move || step(&checks)).await.ok()
     }
 
     async fn pause(&self, time: Duration) -> Option<()> {

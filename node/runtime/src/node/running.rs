@@ -197,7 +197,7 @@ impl Running {
             with_timeout("replication", cluster.stop()).await;
         }
         let Self { node, writer, _lock } = self;
-        let stopped = tokio::task::spawn_blocking(move || node.database().close(writer));
+        let stopped = kvs_system::task::spawn_blocking(move || node.database().close(writer));
         stopped.await.unwrap_or_else(|error| Err(StoreError::Failed(error.to_string())))
     }
 }

@@ -178,7 +178,7 @@ async fn a_disk_that_fills_between_two_parts_fails_only_the_writes_of_the_second
     let position = vec![(b"position".to_vec(), vec![1])];
     let versions = vec![merge("b", None), merge("c", None)];
     let merging = move || writer.merge_blocking(versions, position, Flush::Later);
-    assert!(is_full(&tokio::task::spawn_blocking(merging).await.unwrap()));
+    assert!(is_full(&kvs_system::task::spawn_blocking(merging).await.unwrap()));
     assert_eq!(store.get(Column::Local, b"position").unwrap(), None);
     thread.stop().unwrap();
 }
@@ -300,7 +300,7 @@ async fn on_a_nearly_full_disk_versions_of_a_peer_are_applied_together_or_not_at
     let replicate = |versions: Vec<Write>| {
         let (writer, row) = (writer.clone(), (b"position".to_vec(), vec![1]));
         let replicating = move || writer.merge_blocking(versions, vec![row], Flush::Synced);
-        tokio::task::spawn_blocking(replicating)
+        kvs_system::task::spawn_blocking(replicating)
     };
     assert!(is_full(&replicate(vec![merge("a", None), merge("b", Some("1"))]).await.unwrap()));
     assert_eq!(store.get(Column::Local, b"position").unwrap(), None);

@@ -8,7 +8,7 @@ async fn one_stays(homes: [&Home; 2], nodes: [&Process; 2], command: [&'static s
     nodes[1].put("second", "2").await;
     let [first, second] = homes.map(|home| {
         let home = home.clone();
-        tokio::task::spawn_blocking(move || home.attempt(command))
+        kvs_system::task::spawn_blocking(move || home.attempt(command))
     });
     let both = async { [first.await.unwrap(), second.await.unwrap()] };
     let outputs = tokio::time::timeout(DEADLINE, both).await.unwrap();

@@ -197,7 +197,7 @@ async fn a_site_that_rejoins_never_accepts_again_what_it_had_revoked() {
     let (before, expected) = (status(here)["node"].clone(), [Some(401), Some(401), Some(200)]);
 
     let home = here.clone();
-    let rejoin = tokio::task::spawn_blocking(move || home.run(["cluster", "rejoin", "--yes"]));
+    let rejoin = kvs_system::task::spawn_blocking(move || home.run(["cluster", "rejoin", "--yes"]));
     wait::until("the node has rejoined, and accepts tokens", async || {
         let (has_rejoined, answers) = (rejoin.is_finished(), answers(&iad).await);
         assert!(!answers[..2].contains(&Some(200)), "{answers:?}");

@@ -112,7 +112,7 @@ impl SecuredNode {
             let log = LogReader::open(&*snapshot, &node.database().settings().data_dir).unwrap();
             (0..log.sizes().size).map(|at| log.entry(at).unwrap().unwrap()).collect()
         };
-        tokio::task::spawn_blocking(read).await.unwrap()
+        kvs_system::task::spawn_blocking(read).await.unwrap()
     }
 
     /// Returns the number of login failures in the audit log.

@@ -101,7 +101,7 @@ async fn a_conflict_names_both_authors() {
     };
     let writes = vec![Write { record, command: Command::Merge(his) }];
     let merge = move || database.writer().merge_blocking(writes, Vec::new(), Flush::Later);
-    tokio::task::spawn_blocking(merge).await.unwrap().unwrap();
+    kvs_system::task::spawn_blocking(merge).await.unwrap().unwrap();
     let listed = node.call(&alice, "GET /kv/_conflicts", "").await.json();
     let names = ["lost", "winner"].map(|side| listed["items"][0][side]["author_name"].as_str());
     assert_eq!(names, [Some("alice"), Some("bob")]);

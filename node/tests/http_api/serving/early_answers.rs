@@ -119,7 +119,7 @@ async fn curl_receives_the_refusal_over_http_2() {
     curl.args(["-s", "--http2-prior-knowledge", "-w", "%{http_code}", "-o"])
         .arg(dir.path().join("answer"));
     curl.arg("-T").arg(file).arg(served.url("/kv/a"));
-    let done = tokio::task::spawn_blocking(move || curl.output()).await.unwrap();
+    let done = kvs_system::task::spawn_blocking(move || curl.output()).await.unwrap();
     let done = done.expect("this test needs the program `curl`");
     assert_eq!(String::from_utf8(done.stdout).unwrap(), "413");
     served.stop().await;

@@ -119,6 +119,7 @@ impl Conversion {
         Err(reasons)
     }
 
+    #[expect(clippy::disallowed_methods, reason = "this crate does not depend on kvs-system")]
     async fn convert<T: DeserializeOwned + Send + 'static>(
         &self,
         content: Option<Snapshot>,
@@ -171,6 +172,7 @@ impl Conversion {
 }
 
 impl<T: DeserializeOwned + Send + Sync + 'static> Binder<T> {
+    #[expect(clippy::disallowed_methods, reason = "this crate does not depend on kvs-system")]
     async fn run(mut self) {
         loop {
             let revision = self.revision;

@@ -85,6 +85,7 @@ impl Cache {
     }
 
     /// Does nothing if the file is up to date.
+    #[expect(clippy::disallowed_methods, reason = "this crate does not depend on kvs-system")]
     pub(super) async fn save(&mut self) {
         let take =
             |state: &mut State| std::mem::take(&mut state.is_unsaved).then(|| state.to_save());

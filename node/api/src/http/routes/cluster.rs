@@ -34,7 +34,7 @@ pub(crate) fn describe_status(operation: Description) -> Description {
 pub(crate) async fn store(call: Call) -> HandlerResult {
     call.query.finish()?;
     let database = call.database().clone();
-    let reading = tokio::task::spawn_blocking(move || StoreSummary::read(database.store()));
+    let reading = kvs_system::task::spawn_blocking(move || StoreSummary::read(database.store()));
     json(&reading.await.map_err(ReadError::from)??)
 }
 

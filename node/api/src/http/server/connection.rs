@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use futures_util::TryFutureExt as _;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
@@ -108,7 +109,7 @@ impl Connections {
     }
 
     fn spawn(&self, serving: impl Future<Output = ()> + Send + 'static) {
-        self.tasks.spawn(self.closed.child_token().run_until_cancelled_owned(serving));
+        self.tasks.spawn(self.closed.child_token().run_until_cancelled_owned(serving.boxed()));
     }
 }
 

@@ -157,7 +157,7 @@ async fn metrics_count_members_only_and_the_logs_of_others_are_kept() {
     let [member, former] = [1, 2].map(|number| NodeId::new(Uuid::from_u128(number)));
     let (node, logs) = (running.node.clone(), BTreeMap::from([(member, fine), (former, alarmed)]));
     let saving =
-        tokio::task::spawn_blocking(move || node.database().audit().save_peers(logs).unwrap());
+        kvs_system::task::spawn_blocking(move || node.database().audit().save_peers(logs).unwrap());
     saving.await.unwrap();
     let audit = running.node.database().audit();
     let count = |members: &[NodeId]| {

@@ -156,7 +156,7 @@ async fn a_member_that_was_away_gets_a_proof_from_its_deleted_head() {
     let ask = async |running: &Running, peer: u128, since: Option<u64>| {
         let (node, peer) = (running.node.clone(), NodeId::new(Uuid::from_u128(peer)));
         let answer = move || node.database().audit().answer(Some(peer), HeadRequest { since });
-        tokio::task::spawn_blocking(answer).await.unwrap().unwrap().unwrap()
+        kvs_system::task::spawn_blocking(answer).await.unwrap().unwrap().unwrap()
     };
     let mut known = Vec::new();
     // The heads have 2, 256, 301 and 1,024 entries.

@@ -32,7 +32,7 @@ fn open(s3: &S3, variables: AwsVariables) -> Arc<Bucket> {
 
 /// Runs blocking code in a thread of its own.
 async fn wait<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'static) -> T {
-    tokio::task::spawn_blocking(run).await.unwrap()
+    kvs_system::task::spawn_blocking(run).await.unwrap()
 }
 
 async fn write(bucket: &Arc<Bucket>, file: &'static str, size: usize) -> Result<(), String> {

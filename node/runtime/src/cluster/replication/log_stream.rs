@@ -274,7 +274,7 @@ impl LogSender {
         if let Some(read) = read_tail(database.recent_writes(), position, MESSAGE_BYTES) {
             return Ok(read);
         }
-        let reading = tokio::task::spawn_blocking(move || {
+        let reading = kvs_system::task::spawn_blocking(move || {
             let tail = database.recent_writes();
             let store = database.store();
             let node = database.identity().node;

@@ -64,7 +64,7 @@ async fn first_invitation(node: &Node, path: &Path) -> Invitation {
 
 async fn load(node: &Node, path: PathBuf) -> Result<Invitation, String> {
     let loading =
-        tokio::task::spawn_blocking(move || load_invitation(&path).and_then(with_named_files));
+        kvs_system::task::spawn_blocking(move || load_invitation(&path).and_then(with_named_files));
     node.complete_invitation(loading.await.map_err(|error| error.to_string())??)
 }
 

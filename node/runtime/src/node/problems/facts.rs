@@ -67,7 +67,7 @@ async fn read_disk(node: &Node) -> DiskFacts {
     // A read that hangs must not keep the store open.
     let (settings, mirror) = (node.database.settings().clone(), node.database.edges().own());
     let invitation = node.database.edges().read().and_then(|known| known.invitation.clone());
-    let reading = tokio::task::spawn_blocking(move || {
+    let reading = kvs_system::task::spawn_blocking(move || {
         let _turn = turn;
         let of_edge = invitation
             .map(|it| expiries_of_edge(&it, &mirror.unwrap_or_default()))

@@ -84,6 +84,6 @@ async fn run_blocking<T: Send + 'static>(
     operation: impl FnOnce(&Backups) -> Result<T, BackupStorageError> + Send + 'static,
 ) -> Result<T, Problem> {
     let node = node.clone();
-    let result = tokio::task::spawn_blocking(move || operation(node.backups())).await;
+    let result = kvs_system::task::spawn_blocking(move || operation(node.backups())).await;
     result.map_err(|error| Error::Internal(error.to_string()))?.map_err(Problem::from)
 }

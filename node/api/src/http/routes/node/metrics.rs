@@ -86,7 +86,7 @@ async fn write_all(call: Call, problems: Problems) -> Result<String, Problem> {
         let scrape = Scrape { node: call.context.node, shared: call.shared, cluster, edge };
         // On a blocking thread, since the store takes locks to compute its sizes.
         let writing = move || write([Box::new(ProblemCounts(problems)), Box::new(scrape)]);
-        tokio::task::spawn_blocking(writing).await
+        kvs_system::task::spawn_blocking(writing).await
     });
     collecting.await.flatten().map_err(ReadError::from)?
 }

@@ -48,7 +48,7 @@ impl Acks {
             }
         };
         let store = database.shared_store();
-        let synced = tokio::task::spawn_blocking(move || store.sync()).await;
+        let synced = kvs_system::task::spawn_blocking(move || store.sync()).await;
         if !matches!(synced, Ok(Ok(()))) {
             return Err(ErrorReply::new(500, "failed", "its store cannot be flushed"));
         }

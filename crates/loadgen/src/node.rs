@@ -1,24 +1,38 @@
-//! The node as a target of the load generator.
+//! A node as a target, through the Rust client.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::TryStreamExt as _;
+use futures_util::future::LocalBoxFuture;
 use kvs_client::{BatchItem, BatchOutcome, Client, ClientError, ListOptions, PageOptions, Value};
-use kvs_load::workload::{Workload, key_name};
-use kvs_load::{Connection, LoadError, Target};
 use serde_json::value::RawValue;
 
-use crate::Failure;
+use crate::workload::{Workload, key_name};
+use crate::{Connection, Figures, Load, LoadError, Target, fill, run};
 
 /// Keys that one request deletes.
 const BATCH: usize = 500;
 
-#[derive(Clone)]
-pub(super) struct Node {
+/// Writes all keys with `client`, and then runs the load.
+///
+/// The future is boxed so that it is compiled here: `make run` optimizes this crate, but not the command line.
+pub fn measure(
+    load: &Load<Node>,
+    client: Client,
+) -> LocalBoxFuture<'_, Result<Figures, LoadError<ClientError>>> {
+    Box::pin(async move {
+        let node = Node { clients: [client].into(), prefix: load.target.prefix.clone() };
+        fill(node, &load.workload, 0..load.workload.keys).await?;
+        run(load).await
+    })
+}
+
+#[derive(Clone, Debug)]
+pub struct Node {
     /// One for each connection.
-    pub(super) clients: Arc<[Client]>,
-    pub(super) prefix: String,
+    pub clients: Arc<[Client]>,
+    pub prefix: String,
 }
 
 impl Target for Node {
@@ -40,7 +54,8 @@ impl Target for Node {
     }
 }
 
-pub(super) struct NodeConnection(Client);
+#[derive(Debug)]
+pub struct NodeConnection(Client);
 
 impl Connection for NodeConnection {
     type Error = ClientError;
@@ -77,25 +92,17 @@ async fn batch(client: &Client, items: Vec<BatchItem>) -> Result<(), ClientError
     Ok(())
 }
 
-pub(super) async fn has_keys(client: &Client, prefix: &str) -> Result<bool, ClientError> {
+pub async fn has_keys(client: &Client, prefix: &str) -> Result<bool, ClientError> {
     let page = PageOptions { limit: Some(1), after: None };
     let mut keys = client.ls_all(prefix, ListOptions { page, metadata: false });
     Ok(keys.try_next().await?.is_some())
 }
 
-pub(super) async fn delete_keys(client: &Client, workload: &Workload) -> Result<(), ClientError> {
+pub async fn delete_keys(client: &Client, workload: &Workload) -> Result<(), ClientError> {
     for first in (0..workload.keys).step_by(BATCH) {
         let numbers = first..workload.keys.min(first + BATCH as u64);
         let delete = |number| BatchItem::delete(key_name(&workload.prefix, number));
         batch(client, numbers.map(delete).collect()).await?;
     }
     Ok(())
-}
-
-/// Keeps the exit code and the hints of a failed request.
-pub(super) fn failure(error: LoadError<ClientError>) -> Failure {
-    match error {
-        LoadError::Connect { source, .. } | LoadError::Fill { source, .. } => source.into(),
-        LoadError::Start(_) | LoadError::Lost => error.into(),
-    }
 }
