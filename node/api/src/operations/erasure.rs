@@ -1,4 +1,4 @@
-//! Erases the earlier values of a key on all nodes. `storage/writer/apply/erasure.rs` deletes them on each.
+//! Erases the earlier values of a key on all nodes. `node/storage/src/writer/apply/erasure.rs` deletes them on each.
 
 use kvs_client::Erased;
 use kvs_core::erasure::{self, Erasure};
