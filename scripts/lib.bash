@@ -39,6 +39,10 @@ elapsed() { if (($1 >= 60)); then printf '%d min %02d s' $(($1 / 60)) $(($1 % 60
 # All builds share this folder and the cache; both can be set from outside.
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$cache/target}
 
+# build_apart FOLDER ARGUMENT…: builds with the dependencies of the tests, but puts the programs into FOLDER/debug, where they
+# do not replace those of the tests.
+build_apart() { CARGO_BUILD_BUILD_DIR=$CARGO_TARGET_DIR "$root/scripts/cargo" build --locked --target-dir "$@"; }
+
 # python_env NAME PIP_ARGUMENT…: prints the bin folder of a Python environment with these packages, which is created once
 # per machine.
 python_env() {

@@ -12,7 +12,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [soak MINUTES=120, fuzz SECONDS=600, soak-clients, e2e, e2e-install]
+        target: [soak MINUTES=120, fuzz SECONDS=600, soak-clients, e2e PROFILE=release, e2e-install]
     steps:
       - uses: actions/checkout@v5
         with: { fetch-depth: 0 }
@@ -54,7 +54,7 @@ jobs:
           sed -i 's#^- role: control-plane#&\n  image: kindest/node:${{ matrix.kubernetes }}#; s#^- {role: worker,#& image: "kindest/node:${{ matrix.kubernetes }}",#' e2e/kubernetes/kind.yaml
           scripts/setup image
       - uses: ./.github/actions/make
-        with: { target: e2e }
+        with: { target: e2e PROFILE=release }
       - if: always()
         uses: actions/upload-artifact@v4
         with:

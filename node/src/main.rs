@@ -8,6 +8,9 @@ use std::process::ExitCode;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+// Makes Cargo link this program again for an image: see `scripts/static.bash`.
+const _: Option<&str> = option_env!("KVS_LINK_FLAGS");
+
 fn main() -> ExitCode {
     kvs_node::commands::allocator::fit_to_limit();
     // The one provider of cryptography, for every library that asks for the process's own. It is

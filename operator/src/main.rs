@@ -13,6 +13,9 @@ use tokio_util::sync::CancellationToken;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
+// Makes Cargo link this program again for an image: see `scripts/static.bash`.
+const _: Option<&str> = option_env!("KVS_LINK_FLAGS");
+
 fn main() -> ExitCode {
     let settings = Settings::parse();
     let relay = Relay::start(|line| io::stderr().write_all(line)).ok();

@@ -78,6 +78,9 @@ struct Run {
     out: PathBuf,
 }
 
+// Makes Cargo link this program again for an image: see `scripts/static.bash`.
+const _: Option<&str> = option_env!("KVS_LINK_FLAGS");
+
 #[tokio::main]
 async fn main() -> ExitCode {
     // Fails only if the same provider is installed already.

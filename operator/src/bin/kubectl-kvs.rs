@@ -7,6 +7,9 @@ use clap::Parser as _;
 use kvs_operator::plugin::Command;
 use rustls::crypto::aws_lc_rs;
 
+// Makes Cargo link this program again for an image: see `scripts/static.bash`.
+const _: Option<&str> = option_env!("KVS_LINK_FLAGS");
+
 #[tokio::main]
 async fn main() -> ExitCode {
     // Fails only if the same provider is installed already.
