@@ -71,5 +71,5 @@ pub fn block_until<A: Attempt>(what: &str, mut attempt: impl FnMut() -> A) -> A:
 
 /// Short waits end promptly, and long ones leave the processors to the nodes.
 fn pause(waited: Duration) -> Duration {
-    (waited / 10).clamp(Duration::from_millis(1), Duration::from_millis(10))
+    (waited / 10).clamp(Duration::from_millis(1), Duration::from_millis(200))
 }
