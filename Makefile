@@ -1,4 +1,4 @@
-# The entry point for people and CI. `make` lists the targets.
+# The entry point for people and CI. `make` lists the main targets, and `make help-all` lists all.
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
@@ -14,9 +14,9 @@ export KVS_CACHE CARGO_TARGET_DIR
 # cargo with this machine's RocksDB library, which is built if it is missing.
 CARGO := scripts/cargo
 # Most tests of real processes wait for them, so more tests run at a time than there are cores.
-export RUST_TEST_THREADS ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
+THREADS := $(or $(RUST_TEST_THREADS),$(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2))))
 # No test may find the Kubernetes cluster of the person who runs it.
-TEST := env KUBECONFIG=/dev/null $(CARGO) test --locked --workspace
+TEST := env KUBECONFIG=/dev/null RUST_TEST_THREADS=$(THREADS) $(CARGO) test --locked --workspace
 
 MINUTES ?= 60
 SECONDS ?= 600
@@ -26,7 +26,13 @@ E2E := e2e/kubernetes/run $(if $(ALLOW_MISSING),--allow-missing $(ALLOW_MISSING)
 
 .PHONY: $(shell sed -n 's/^\([a-z0-9-]*\):.*/\1/p' Makefile)
 
+MAIN := run|kubernetes|cluster|test|test-cluster|lint|fmt|manifests|test-all|e2e-gate
+
 help:
+	@$(MAKE) help-all | grep -E '^  make ($(MAIN)) '
+	@printf '\n`make help-all` lists the other targets, and CONTRIBUTING.md shows how to run one test.\n'
+
+help-all:
 	@awk -F ':.*## ' '/^##@/ { print "\n" substr($$0, 5) } /^[a-z0-9-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' Makefile
 
 ##@ Try it
@@ -73,9 +79,11 @@ demo: ## import, list, export and compare every record of Debian's iso-codes
 setup: ## install the compilers, if they are missing
 	@scripts/setup build
 
-test: setup ## run the tests of the workspace, which need nothing but compilers
-	@echo "Building and running the tests: up to 35 minutes the first time on two cores" >&2
-	@$(TEST) --no-fail-fast
+test: setup ## test the units, the API, the commands, the simulations, and each main feature of a cluster
+	@scripts/test
+
+test-cluster: setup ## run the other tests of real clusters, sites, edges and faults
+	@scripts/test cluster
 
 lint: ## run the linters and type checkers of all languages
 	@scripts/setup lint
@@ -89,13 +97,14 @@ manifests: setup ## write the generated files: the OpenAPI document, reference p
 
 ##@ Test more (these install what they need, and most need root)
 
-test-all: test lint test-system test-docs test-clients test-packages test-console test-interop test-fuzz test-bench charts deny e2e-gate test-release ## run `test`, `lint`, and all targets of this group
+test-all: test test-cluster lint test-system test-docs test-clients test-packages test-console test-interop test-fuzz test-bench charts deny e2e-gate test-release ## run the linters and all tests except the long runs, which needs root
 
 test-system: ## run the tests that need root or a server: partitions, full disks, S3, the rolling upgrade
 	@scripts/setup system
 	@node/tests/power/selftest
 	@last=$$(scripts/released-program); older=$$(scripts/released-program 0.2); \
 	  KVS_RELEASED=$$last KVS_RELEASED_0_2=$$older e2e/interop/with-s3 moto $(TEST) --no-fail-fast --tests -- --ignored
+	@e2e/interop/gnu-ld
 
 test-docs: ## run the commands and the example programs of the docs
 	@scripts/setup clients
@@ -141,7 +150,7 @@ deny: ## check the licences, sources and duplicates of dependencies
 e2e-gate: ## run the short scenarios on a real Kubernetes cluster
 	@$(E2E) --gate
 
-# It builds the same four programs as the gate. With fewer, cargo would select other features and build them again.
+# It builds the same four programs as `make e2e`. With fewer, cargo would select other features and build them again.
 # The registry has a capital letter, as in the release workflow of an owner with such a name.
 test-release: export DIST := $(CURDIR)/dist/quick
 test-release: export PROFILE := quick

@@ -1,4 +1,5 @@
 //! Tests that run the program `kvs`. They are one test program, since each takes seconds to link.
+//! `make test` runs those of `cli` and those in `first-tier.txt`, and `make test-cluster` runs the others.
 //!
 //! Random choices depend on a seed, which is printed. `KVS_SEED` repeats them, and `KVS_ROUNDS` sets the number of
 //! rounds. A test that needs root, a server or another tool is ignored by default and says what it needs;
