@@ -4022,7 +4022,7 @@ spec:
     subresources:
       status: {}
 ---
-# The rest is rendered from charts/kvs-operator. Checksum: aa63641291948e8d
+# The rest is rendered from charts/kvs-operator. Checksum: a259dc2fbb2f3801
 apiVersion: v1
 kind: Namespace
 metadata:
