@@ -25,9 +25,9 @@ use self::misdated::Misdated;
 use self::now::RunningClock;
 pub use self::now::{Now, Reading};
 use self::safe_time::SafeTime;
-pub use self::timestamps::LEAP;
 use self::timestamps::Timestamps;
-pub use self::vote::{OtherClocks, PeerClock};
+pub use self::timestamps::{LEAP, MAX_LEAD};
+pub use self::vote::{OtherClocks, PeerClock, Reach};
 use self::vote::{Vote, Witnesses};
 use crate::clock::{Timestamp, UnixMillis};
 

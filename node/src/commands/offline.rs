@@ -9,7 +9,7 @@ use kvs_cli::{CommandResult, Failure, output, terminal};
 use kvs_config::Settings;
 use kvs_core::Timestamp;
 use kvs_core::engine::{Cause, StartOver};
-use kvs_core::timekeeper::LEAP;
+use kvs_core::timekeeper::MAX_LEAD;
 use kvs_runtime::node::problems::describe_lead;
 use kvs_storage::local;
 use kvs_storage::store::{RocksOptions, RocksStore};
@@ -35,7 +35,7 @@ enum Action {
 /// Check whether the timestamps of a stopped node need a repair.
 ///
 /// Changes nothing, since timestamps return to the time by themselves once the clock is right. The exit code is 1 if they
-/// are more than 26 hours ahead, which other nodes refuse; the command then prints what to do.
+/// are more than 31 days ahead, which other nodes refuse; the command then prints what to do.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Example:
@@ -89,7 +89,7 @@ impl Repair {
             return output::line("no repair is needed: the timestamps of this node are not ahead");
         }
         let (cause, next_step) = describe_lead(lead);
-        if lead > LEAP {
+        if lead > MAX_LEAD {
             return Err(Failure::new(format!("nothing was changed: {cause}; {next_step}")));
         }
         output::line(format_args!("no repair is needed: {cause}; {next_step}"))

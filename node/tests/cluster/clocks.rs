@@ -137,6 +137,26 @@ async fn a_rollback_can_be_undone_right_after_a_stop_of_months() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_write_of_a_member_that_is_cut_off_after_a_weekend_wins_against_an_earlier_one() {
+    let site = Site::new();
+    let clocks = site.cluster::<2>("").map(TestClock::new);
+    let [shop, office] = clocks.each_ref().map(|clock| clock.home.start());
+    all_connected(&[&shop, &office]).await;
+    shop.stop().await;
+    clocks[1].pass(20 * HOUR);
+    office.put("price", "1").await;
+    office.stop().await;
+    for clock in &clocks {
+        clock.set(62 * HOUR);
+    }
+    let shop = clocks[0].home.start_ready().await;
+    shop.put("price", "2").await;
+    let office = clocks[1].home.start();
+    all_converged(&[&shop, &office]).await;
+    assert_eq!(office.text("price").await.unwrap(), "2");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_that_was_ahead_replicates_after_a_clock_repair() {
     let site = Site::new();
     let clocks = site.cluster::<3>("").map(TestClock::new);

@@ -7,6 +7,8 @@
 //! 5. Nothing is purged early, and with right clocks everything that is due is purged in the end.
 //! 6. A revoked token never works again.
 //! 7. The laws for deletes, sessions and watchers hold.
+//! 8. With right clocks, the later write wins after stops of up to 30 days and any partitions.
+//! 9. A machine that starts days ahead while it is cut off looks the same. Its lead spreads, and it loses nothing.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -62,6 +64,13 @@ impl World {
     pub(crate) fn set_clock_skew(&mut self, at: usize, skew: i64) {
         if std::mem::replace(&mut self.machines[at].clock_skew, skew) != skew {
             self.note(at, format_args!("clock {skew} ms ahead"));
+        }
+    }
+
+    /// Law 9 has a trial of its own, since law 3 cannot hold for it. So in others, this error ends with the next start.
+    pub(crate) fn correct_clock_that_looks_like_a_stop(&mut self, at: usize) {
+        if self.has_wild_clocks && self.machines[at].clock_skew == 20 * DAY {
+            self.set_clock_skew(at, 0);
         }
     }
 
@@ -218,6 +227,60 @@ fn a_store_that_was_switched_off_for_days_dates_its_first_writes_correctly() {
         world.skipped += Duration::from_hours(world.rng.random_range(1..29 * 24));
         check(&mut world, Duration::from_mins(1))?;
         world.check_dates().map(|()| String::new())
+    });
+}
+
+#[test]
+fn with_right_clocks_the_later_write_wins_after_any_stops_and_partitions() {
+    each_seed("clocks-weekend", 10, |seed| {
+        let mut world = any_store(seed)?;
+        let (all, mut last) = (0..world.machines.len(), None);
+        for _ in 0..2 {
+            all.clone().for_each(|at| world.crash(at));
+            world.skipped += Duration::from_hours(world.rng.random_range(1..=30 * 24));
+            all.clone().for_each(|at| world.start_within(at, 3 * SECOND));
+            for step in 0..40 {
+                if step % 13 == 0 {
+                    world.network.island =
+                        all.clone().filter(|_| world.rng.random_bool(0.5)).collect();
+                }
+                world.run(SECOND);
+                let at = world.rng.random_range(all.clone());
+                if world.phase(at) == Some(Phase::Serving) && world.rng.random_bool(0.3) {
+                    let head = world.write_lease(at, "price", Duration::from_hours(2_400))?;
+                    let is_right = head.timestamp.millis().0.abs_diff(world.true_time().0) < 1_000;
+                    world.expect(is_right, &format!("{at} gives {head:?} its true date"))?;
+                    last = Some(head.uuid);
+                }
+            }
+        }
+        check(&mut world, Duration::from_mins(2))?;
+        let winner = world.stored(0, "price").map(|head| head.uuid);
+        world.expect(winner == last, "the last write wins").map(|()| String::new())
+    });
+}
+
+#[test]
+fn a_member_that_starts_days_ahead_is_contradicted_or_loses_nothing() {
+    each_seed("clocks-boot", 10, |seed| {
+        let mut world = any_store(seed)?;
+        let at = world.rng.random_range(0..world.machines.len());
+        let (days, id) = (world.rng.random_range(2..=30), world.id(at));
+        let is_cut_off = world.machines.len() == 1 || world.rng.random_bool(0.5);
+        world.write_lease(at, "lease", Duration::from_mins(30))?;
+        world.crash(at);
+        world.network.island.extend(is_cut_off.then_some(at));
+        world.set_clock_skew(at, days * DAY);
+        world.start_within(at, SECOND);
+        world.run_with_clients(20 * SECOND, false);
+        if !is_cut_off {
+            Marks::default().check(&mut world, at)?;
+        }
+        world.run_with_clients(10 * SECOND, true);
+        check(&mut world, Duration::from_mins(2))?;
+        world.expect(world.id(at) == id, "it does not have to join again")?;
+        world.expect(world.stored(0, "lease").is_some(), "the lease is still there")?;
+        Ok(String::new())
     });
 }
 

@@ -234,6 +234,7 @@ impl World {
             return;
         }
         self.carry_out_start_over(at);
+        self.correct_clock_that_looks_like_a_stop(at);
         let boot = self.rng.next_u64();
         let wall = self.wall(at);
         // An earlier release refuses a disk in a newer format, and an administrator then installs

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use super::{Engine, Now, Peer};
+use super::{Engine, Now, Peer, Phase};
 use crate::clock::{Timestamp, UnixMillis};
-use crate::timekeeper::{self, OtherClocks, PeerClock};
+use crate::timekeeper::{self, OtherClocks, PeerClock, Reach};
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ClockEstimate {
@@ -72,6 +72,11 @@ impl Engine {
             peers: self.peers.values().filter_map(clock).collect(),
             has_other_members: !self.is_only_member(),
             has_other_sites: self.members.has_several_sites(),
+            reach: match (self.phase(), self.coverage.links.is_empty()) {
+                (Phase::Serving, true) => Reach::OwnSite,
+                (Phase::Serving, false) => Reach::OtherSites,
+                _ => Reach::Unknown,
+            },
         }
     }
 

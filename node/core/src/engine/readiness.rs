@@ -10,7 +10,7 @@ use super::failures::Exchange;
 use super::peer::PeerSyncState;
 use super::{DiskFault, Engine, Now, PEER_WAIT, Peer, Report, Stage};
 use crate::id::NodeId;
-use crate::timekeeper::LEAP;
+use crate::timekeeper::MAX_LEAD;
 use crate::wire::Hello;
 
 /// How long a node waits even if no member answers. Members may be starting along with it, and those whose address it
@@ -87,7 +87,7 @@ impl Engine {
 /// Whether a node's timestamps are too far ahead by its own clock and by that of this node.
 fn has_leapt(hello: &Hello, now: Now) -> bool {
     let timestamp = hello.watermarks.clock;
-    now.is_leap(timestamp) && timestamp.millis().since(hello.wall) > LEAP
+    now.is_leap(timestamp) && timestamp.millis().since(hello.wall) > MAX_LEAD
 }
 
 pub(super) fn cannot_serve(hello: &Hello) -> bool {

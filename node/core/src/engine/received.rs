@@ -8,7 +8,7 @@ use crate::clock::Timestamp;
 use crate::id::NodeId;
 use crate::key::RecordId;
 use crate::members;
-use crate::timekeeper::LEAP;
+use crate::timekeeper::MAX_LEAD;
 use crate::version::Version;
 use crate::wire::{EncodedVersion, Refusal, VersionBatch};
 
@@ -73,10 +73,10 @@ pub(super) fn decode_versions(
     sent.iter().map(open).collect()
 }
 
-/// Refuses a leap, which would disturb the dates of all nodes for days or years.
+/// Refuses a leap, which would disturb the dates of all nodes for months or years.
 pub(super) fn check_timestamp(timestamp: Timestamp, now: Now) -> Result<(), Refusal> {
     if now.is_leap(timestamp) {
-        Err(clock_ahead(timestamp.millis().since(now.time), LEAP))
+        Err(clock_ahead(timestamp.millis().since(now.time), MAX_LEAD))
     } else {
         Ok(())
     }

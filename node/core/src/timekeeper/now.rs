@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{LEAP, offset};
+use super::{MAX_LEAD, offset};
 use crate::clock::{Timestamp, UnixMillis};
 
 /// What the machine's two clocks show.
@@ -58,7 +58,7 @@ impl Now {
 
     /// Whether a timestamp of another node is so far ahead that this node must not follow it.
     pub fn is_leap(self, timestamp: Timestamp) -> bool {
-        timestamp.millis().since(self.time.max(self.timestamp)) > LEAP
+        timestamp.millis().since(self.time.max(self.timestamp)) > MAX_LEAD
     }
 }
 

@@ -46,8 +46,11 @@ impl Machine {
             is_remote: false,
         };
         let peers = self.peers.iter().flatten().map(clock).collect();
-        let clocks =
-            OtherClocks { peers, has_other_members: self.peers.is_some(), has_other_sites: false };
+        let clocks = OtherClocks {
+            peers,
+            has_other_members: self.peers.is_some(),
+            ..OtherClocks::default()
+        };
         self.keeper.note_other_clocks(&clocks, self.uptime);
         let reading = Reading { wall: self.off_by(self.error), uptime: self.uptime };
         let now = self.keeper.read(reading);
@@ -159,15 +162,41 @@ fn a_lone_node_believes_a_stop_of_a_month_at_once_and_a_longer_one_after_an_hour
 }
 
 #[test]
-fn a_member_takes_no_leap_until_another_one_agrees() {
+fn a_member_takes_no_leap_beyond_a_stop_until_another_one_agrees() {
     let mut machine = Machine::new(Some(Vec::new()));
     assert_eq!(machine.restart(26 * HOUR, 0), (0, 0));
     machine.restart(0, 900 * DAY);
     assert_eq!(machine.run(20 * DAY), (900 * DAY, 0));
     machine.set(0);
-    assert_eq!(machine.restart(27 * HOUR, 0), (0, -27 * HOUR));
+    assert_eq!(machine.restart(30 * DAY, 0), (0, 0));
+    machine.restart(31 * DAY, 0);
+    assert_eq!(machine.run(DAY), (0, -31 * DAY));
     machine.peers = Some(vec![0]);
     assert_eq!(machine.write(), (0, 0));
+}
+
+#[test]
+fn a_contradicted_stop_stays_in_doubt_until_another_clock_confirms_it() {
+    let mut machine = Machine::new(Some(vec![0]));
+    assert_eq!(machine.restart(0, 10 * DAY), (10 * DAY, 0));
+    machine.peers = Some(Vec::new());
+    assert_eq!(machine.run(DAY), (10 * DAY, 0));
+    machine.peers = Some(vec![10 * DAY]);
+    assert_eq!(machine.write(), (10 * DAY, 10 * DAY));
+}
+
+#[test]
+fn a_stop_is_still_believed_after_a_small_correction_of_the_clock() {
+    let start = Machine::new(None).start;
+    let monday = NOON.after(span(3 * DAY));
+    for (correction, is_believed) in [(MINUTE, true), (2 * DAY, false)] {
+        let mut keeper = Timekeeper::new(start.clone(), monday);
+        keeper.note_other_clocks(&OtherClocks::default(), Duration::ZERO);
+        keeper.read(Reading { wall: monday, uptime: Duration::ZERO });
+        let now =
+            keeper.read(Reading { wall: monday.after(span(correction)), uptime: span(SECOND) });
+        assert_eq!(now.timestamp == now.time, is_believed);
+    }
 }
 
 #[test]

@@ -7,8 +7,11 @@
 //! | step | is taken |
 //! | --- | --- |
 //! | up to [`LEAP`] | as far as the clock of another member goes, or if none can be heard |
-//! | a leap at the start, up to [`LONGEST_STOP`] | once another member and another site agree, if there are any |
+//! | a leap at the start, up to [`LONGEST_STOP`] | unless the members or the sites that can be reached contradict it |
 //! | any other leap | once it has also lasted for a while, and another site or the hub agrees, if there is one |
+//!
+//! Machines are often off for a weekend, and rarely start days ahead. If one does so while it is cut off, the others take
+//! over its lead. Writing its versions again with the corrected time would break the sessions and cursors that know them.
 
 use std::time::Duration;
 
@@ -18,10 +21,12 @@ use super::{EARLIEST, RunningClock, Witnesses};
 use crate::clock::UnixMillis;
 
 /// Larger steps are leaps. This covers any wrong time zone, and a night or a day without power. It is no larger because
-/// one member that is cut off can spread such a lead to all others.
+/// any jump of one member that is cut off can spread such a lead to all others.
 pub const LEAP: Duration = Duration::from_hours(26);
 /// A node may well have been switched off for this long, and its dates must be right after a weekend.
 const LONGEST_STOP: Duration = Duration::from_hours(30 * 24);
+/// The greatest step that a node takes on its own, which the others therefore accept.
+pub const MAX_LEAD: Duration = LONGEST_STOP.saturating_add(LEAP);
 /// A leap must last for this fraction of its size: two minutes for each day, and at most an hour.
 const TRIAL_DIVISOR: u32 = 720;
 
@@ -30,6 +35,28 @@ pub(super) struct Saved {
     reached: UnixMillis,
     /// For how long the present leap has lasted.
     trial: Duration,
+    /// The last date that a write would have got. A stop counts from here, also after a run without writes.
+    #[serde(default)]
+    dated: UnixMillis,
+}
+
+/// The time before the start, if it is short enough to explain the clock.
+#[derive(Clone, Copy, Debug)]
+struct Stop {
+    /// The lowest time since the start. NTP often corrects a clock a little after a stop.
+    explains: RunningClock,
+    /// Nothing while the node waits for other clocks. Their verdict outlasts the contact with them.
+    is_believed: Option<bool>,
+}
+
+impl Stop {
+    fn check(&mut self, clock: RunningClock, witnesses: &Witnesses) -> bool {
+        let verdict = witnesses.agree_with(clock).or(self.is_believed).unwrap_or(true);
+        if self.is_believed.is_some() || !verdict || !witnesses.are_awaited(clock) {
+            self.is_believed = Some(verdict);
+        }
+        self.is_believed == Some(true)
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -38,8 +65,8 @@ pub(super) struct Timestamps {
     last: (UnixMillis, Duration),
     /// The time without the steps forward that no timestamp has taken.
     steady: RunningClock,
-    /// Whether a stop explains the time.
-    is_plausible: bool,
+    dated: UnixMillis,
+    stop: Option<Stop>,
     trial: Duration,
     /// The uptime of the last reading, if it showed the same leap.
     tried_at: Option<Duration>,
@@ -48,18 +75,23 @@ pub(super) struct Timestamps {
 impl Timestamps {
     pub(super) fn new(saved: Saved, last: UnixMillis, wall: UnixMillis) -> Self {
         let reached = saved.reached.max(last);
+        let (dated, explains) =
+            (saved.dated.max(reached), RunningClock::showing(wall, Duration::ZERO));
+        // A restart does not end the trial of a jump. The extra hour covers what a crash has not saved.
+        let is_plausible =
+            wall.since(dated) <= LONGEST_STOP + Duration::from_hours(1) && saved.trial.is_zero();
         Self {
             last: (last, Duration::ZERO),
             steady: RunningClock::showing(reached, Duration::ZERO),
-            // A restart does not end the trial of a jump.
-            is_plausible: wall.since(reached) <= LONGEST_STOP && saved.trial.is_zero(),
+            dated,
+            stop: is_plausible.then_some(Stop { explains, is_believed: None }),
             trial: saved.trial,
             tried_at: None,
         }
     }
 
     pub(super) fn to_saved(&self, uptime: Duration) -> Saved {
-        Saved { reached: self.steady.at(uptime), trial: self.trial }
+        Saved { reached: self.steady.at(uptime), trial: self.trial, dated: self.dated }
     }
 
     /// How far timestamps have come without taking another step.
@@ -79,7 +111,7 @@ impl Timestamps {
     }
 
     pub(super) const fn note_jump(&mut self) {
-        (self.is_plausible, self.trial, self.tried_at) = (false, Duration::ZERO, None);
+        (self.trial, self.tried_at) = (Duration::ZERO, None);
     }
 
     /// The date of a write at this time. A step counts as taken only once [`Self::raise`] reports such a timestamp.
@@ -96,7 +128,8 @@ impl Timestamps {
         }
         let supported = witnesses.latest().map_or(time, |clock| clock.at(uptime).max(reached));
         let date = if time.since(supported) <= witnesses.tolerance { time } else { supported };
-        date.max(self.least(uptime))
+        self.dated = date.max(self.least(uptime));
+        self.dated
     }
 
     fn doubts_leap(
@@ -107,16 +140,17 @@ impl Timestamps {
         witnesses: &Witnesses,
     ) -> bool {
         let (step, clock) = (time.since(reached), RunningClock::showing(time, uptime));
+        if let Some(stop) = &mut self.stop {
+            stop.explains = stop.explains.min(clock);
+        }
         // A store without a valid timestamp has nothing to compare with.
         if step <= LEAP || reached < EARLIEST {
             (self.trial, self.tried_at) = (Duration::ZERO, None);
             return false;
         }
-        if self.is_plausible {
-            // Other sites would refuse a mistaken leap for weeks, whereas a hub gets no timestamps from its edge.
-            let needs_other_site =
-                witnesses.has_other_sites && !witnesses.is_confirmed_outside(clock);
-            return needs_other_site || !witnesses.is_confirmed(clock);
+        if let Some(stop) = self.stop.as_mut().filter(|stop| stop.explains.distance(clock) <= LEAP)
+        {
+            return !stop.check(clock, witnesses);
         }
         self.trial += uptime.saturating_sub(self.tried_at.replace(uptime).unwrap_or(uptime));
         let has_lasted = self.trial >= step.min(LONGEST_STOP) / TRIAL_DIVISOR;

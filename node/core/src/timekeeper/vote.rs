@@ -21,6 +21,18 @@ pub struct OtherClocks {
     pub peers: Vec<PeerClock>,
     pub has_other_members: bool,
     pub has_other_sites: bool,
+    pub reach: Reach,
+}
+
+/// Which clocks can still have a say, besides those that a node hears.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Reach {
+    /// The node is still looking for the other members, and accepts no writes.
+    Unknown,
+    /// A gateway hears them, and passes its verdict on with its timestamps.
+    OtherSites,
+    #[default]
+    OwnSite,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -45,12 +57,12 @@ pub(super) struct Witnesses {
     /// Sorted by their clocks.
     members: Vec<Witness>,
     has_other_members: bool,
-    pub(super) has_other_sites: bool,
+    has_other_sites: bool,
+    reach: Reach,
     is_edge: bool,
 }
 
 impl Witnesses {
-    /// Until the members are known, the node counts as cut off.
     pub(super) const fn new(is_edge: bool, tolerance: Duration) -> Self {
         let members = Vec::new();
         Self {
@@ -59,6 +71,7 @@ impl Witnesses {
             members,
             has_other_members: true,
             has_other_sites: false,
+            reach: Reach::Unknown,
             is_edge,
         }
     }
@@ -74,6 +87,7 @@ impl Witnesses {
         self.members.sort_unstable_by_key(|member| member.clock);
         self.has_other_members = clocks.has_other_members;
         self.has_other_sites = clocks.has_other_sites;
+        self.reach = clocks.reach;
     }
 
     pub(super) fn forget_silent(&mut self, uptime: Duration) {
@@ -97,6 +111,24 @@ impl Witnesses {
         let mut outside = remote.map(|member| member.clock).chain(self.hub);
         !(self.has_other_sites || self.is_edge)
             || outside.any(|other| other.distance(clock) <= LEAP)
+    }
+
+    /// Whether those that can be heard have about the same date. Nothing if there are none.
+    pub(super) fn agree_with(&self, clock: RunningClock) -> Option<bool> {
+        if self.members.iter().any(|member| member.is_remote) {
+            return Some(self.is_confirmed_outside(clock));
+        }
+        (!self.members.is_empty() || !self.has_other_members).then(|| self.is_confirmed(clock))
+    }
+
+    /// Whether a clock that could contradict this one may yet be heard. A hub gets no timestamps, and is not waited for.
+    pub(super) fn are_awaited(&self, clock: RunningClock) -> bool {
+        let lacks_site = self.has_other_sites && !self.is_confirmed_outside(clock);
+        match self.reach {
+            Reach::Unknown => lacks_site || !self.is_confirmed(clock),
+            Reach::OtherSites => lacks_site,
+            Reach::OwnSite => false,
+        }
     }
 
     /// The time on which most clocks of the site agree, counting those that were heard from `since` on.

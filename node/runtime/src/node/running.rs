@@ -121,7 +121,8 @@ impl Running {
         };
         let me = opened.identity().node;
         let members = stored_members(opened.store()).map_err(failed)?;
-        let is_only_node = plan.is_none() && members.joined().all(|member| member.node == me);
+        let has_other_members = members.joined().any(|member| member.node != me);
+        let is_only_node = plan.is_none() && !has_other_members;
         let (database, thread) = opened.start(settings, clock).map_err(|error| match error {
             StartDatabaseError::Store(error) => failed(error).into(),
             StartDatabaseError::Thread(error) => StartError::Thread(error),
@@ -130,8 +131,10 @@ impl Running {
         if members.get(me).is_some_and(|member| member.state == MemberState::Left) {
             database.finish_leaving();
         }
-        if is_only_node {
-            database.clock().note_other_clocks(&OtherClocks::default());
+        if plan.is_none() {
+            database
+                .clock()
+                .note_other_clocks(&OtherClocks { has_other_members, ..OtherClocks::default() });
         }
         let clock: Arc<dyn Clock> = database.clock();
         let slot = Arc::new(ClusterSlot::default());

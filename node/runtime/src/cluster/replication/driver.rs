@@ -13,6 +13,7 @@ use kvs_core::engine::{
 };
 use kvs_core::members::MemberState;
 use kvs_core::session::Session;
+use kvs_core::timekeeper::Reach;
 use kvs_core::wire::{PeerRequest, PeerResponse, Presence, Refusal, StreamRequest};
 use kvs_core::{Format, NodeId, SiteName, Timestamp};
 use kvs_network::peer::PeerConnection;
@@ -389,7 +390,12 @@ impl Driver {
     }
 
     fn compare_clocks(&self) {
-        self.database.clock().note_other_clocks(&self.engine.other_clocks(self.database.uptime()));
+        let mut clocks = self.engine.other_clocks(self.database.uptime());
+        if self.database.settings().serve_while_syncing {
+            // Clients write from the start, so their dates cannot wait for other clocks.
+            clocks.reach = Reach::OwnSite;
+        }
+        self.database.clock().note_other_clocks(&clocks);
     }
 }
 

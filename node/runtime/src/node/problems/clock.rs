@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kvs_core::UnixMillis;
 use kvs_core::engine::PeerReplication;
-use kvs_core::timekeeper::{self, LEAP, Now, distance};
+use kvs_core::timekeeper::{self, MAX_LEAD, Now, distance};
 
 use super::{Code, Facts, Problem};
 
@@ -67,7 +67,7 @@ pub fn describe_lead(lead: Duration) -> (String, String) {
         "correct the clock if it is behind; otherwise a clock is or was ahead, and dates are right again within {} of its correction",
         words(2 * lead)
     );
-    if lead <= LEAP {
+    if lead <= MAX_LEAD {
         return (cause, wait);
     }
     let sooner = "members without this lead refuse the node's writes: to end that now, stop it, run `kvs \
