@@ -141,3 +141,27 @@ async fn a_first_node_without_a_default_route_can_be_joined() {
     let second = second.in_namespace(&network.namespace(2)).start_ready().await;
     second.wait_for_status("a stream", |status| status.peers[0].stream == "open").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root and iproute2"]
+async fn members_that_start_before_their_network_replicate_once_it_is_up() {
+    let network = Network::new(2);
+    let site = Site::of(network.prefix);
+    site.cluster_file("cluster.kvs");
+    let start = |number| {
+        let home = site.member(number, 2, "").in_namespace(&network.namespace(number));
+        home.with_argument("--bind-address=0.0.0.0".to_owned()).start()
+    };
+    let nodes = [1, 2].map(start);
+    all_connected(&nodes.each_ref()).await;
+    nodes.into_iter().for_each(Process::kill);
+    let booting = async {
+        let nodes = [1, 2].map(start);
+        for node in &nodes {
+            node.logs(["is ready at"]).await;
+        }
+        nodes
+    };
+    let [first, second] = network.without_addresses(booting).await;
+    replicate_in_both_directions(&first, &second, "1").await;
+}

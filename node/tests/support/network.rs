@@ -97,6 +97,18 @@ impl Network {
         within(&["link", "set", "lo", "up"]);
     }
 
+    /// Takes the addresses of all nodes away for a while, as before a DHCP server has started.
+    pub(crate) async fn without_addresses<T>(&self, during: impl Future<Output = T>) -> T {
+        for number in 1..=self.count {
+            ip(&["-n", &self.namespace(number), "addr", "flush", "dev", "eth0"]);
+        }
+        let result = during.await;
+        for number in 1..=self.count {
+            self.add_address(number, &["-n", &self.namespace(number)], "eth0");
+        }
+        result
+    }
+
     /// Drops packets in one direction.
     pub(crate) fn cut_one_way(&self, from: u8, to: u8) {
         self.drop_incoming(to, &["-s", &self.address(from).to_string()]);

@@ -1,5 +1,7 @@
 //! The peer port, the link port, and the address that other nodes use.
 
+mod detection;
+
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _, UdpSocket};
 use std::sync::Arc;
@@ -12,13 +14,14 @@ use kvs_network::peer::link::LinkPort;
 use kvs_system::listener;
 use tokio::net::lookup_host;
 
+use self::detection::{Candidates, Evidence};
 use super::ClusterError;
 use crate::database::Database;
 
 /// Attempts to find a port that is free for both TCP and UDP, if the system chooses it.
 const ATTEMPTS: usize = 16;
 
-/// After so many gossip intervals, the name in `advertise_address` is resolved again.
+/// After so many gossip intervals, the address is looked up again.
 const RESOLVE_INTERVALS: u32 = 5;
 
 /// What Debian resolves a machine's own name to.
@@ -88,7 +91,7 @@ pub fn link_port(settings: &Settings) -> Result<u16, ClusterError> {
 /// The address that this node, whose peer port is `port`, introduces itself with.
 ///
 /// A name that cannot be resolved does not keep the node from starting: it has the default address until
-/// [`follow_name`] finds one.
+/// [`follow`] finds one.
 pub fn advertised(settings: &Settings, seeds: &[Seed], port: u16) -> IpAddr {
     let bound = settings.bind_address;
     let configured = settings.advertise_address.as_ref().and_then(|address| match address.name() {
@@ -116,41 +119,72 @@ fn choose(
     })
 }
 
-/// Announces each new address of the name in `advertise_address`. Ends at once if that is no name.
-pub(super) async fn follow_name(database: Arc<Database>, failure_detector: FailureDetector) {
+/// Announces each new address of this node, whose peer port is `port`. Ends at once if the settings fix the address.
+pub(super) async fn follow(
+    database: Arc<Database>,
+    failure_detector: FailureDetector,
+    seeds: Vec<Seed>,
+    port: u16,
+) {
     let settings = database.settings();
-    let Some(name) = settings.advertise_address.as_ref().and_then(AdvertiseAddress::name) else {
-        return;
+    let (bound, configured) = (settings.bind_address, settings.advertise_address.as_ref());
+    let is_fixed = configured.and_then(AdvertiseAddress::ip).is_some_and(|ip| !ip.is_unspecified());
+    let mut source = match configured.and_then(AdvertiseAddress::name) {
+        Some(name) => Source::Name { name, has_failed: false },
+        None if is_fixed || !bound.is_unspecified() => return,
+        None => Source::Machine { seeds, port, evidence: Evidence::Interface },
     };
-    let interval = Duration::from(settings.gossip_interval) * RESOLVE_INTERVALS;
-    let bound = settings.bind_address;
     let mut current = failure_detector.view().me.peer.ip();
     let listens_on_ipv6 = listener::bound_for(bound, Some(current)).is_ipv6();
-    let mut has_failed = false;
     loop {
-        let found = lookup_host((name, 0)).await;
-        let chosen = found.and_then(|found| choose(found, bound, Some(current)));
-        let had_failed = std::mem::replace(&mut has_failed, chosen.is_err());
-        match chosen {
-            Ok(ip) if ip == current => {}
-            Ok(ip) if !listens_on_ipv6 && listener::bound_for(bound, Some(ip)).is_ipv6() => {
-                tracing::warn!("{name} now has the address {ip}: restarting to listen on IPv6");
-                database.lifecycle().request_restart();
-                return;
+        match source.look_up(bound, current).await.filter(|ip| *ip != current) {
+            None => {}
+            Some(ip) if !listens_on_ipv6 && listener::bound_for(bound, Some(ip)).is_ipv6() => {
+                tracing::warn!("this node now has the address {ip}: restarting to listen on IPv6");
+                return database.lifecycle().request_restart();
             }
-            Ok(ip) => {
-                tracing::info!("{name} now has the address {ip}: announcing it to other nodes");
+            Some(ip) => {
+                tracing::info!("this node now has the address {ip}: announcing it to other nodes");
                 failure_detector.move_to(ip).await;
                 current = ip;
             }
-            Err(_logged) if had_failed => {}
-            Err(error) => tracing::warn!(
-                %error,
-                "the name {name} in `advertise_address` cannot be resolved: advertising {current} \
-                 until it can"
-            ),
         }
-        tokio::time::sleep(interval).await;
+        tokio::time::sleep(Duration::from(settings.gossip_interval) * RESOLVE_INTERVALS).await;
+    }
+}
+
+/// Where an address comes from that can change.
+enum Source<'a> {
+    Name { name: &'a str, has_failed: bool },
+    Machine { seeds: Vec<Seed>, port: u16, evidence: Evidence },
+}
+
+impl Source<'_> {
+    async fn look_up(&mut self, bound: IpAddr, current: IpAddr) -> Option<IpAddr> {
+        match self {
+            Self::Name { name, has_failed } => {
+                let found = lookup_host((*name, 0)).await;
+                let chosen = found.and_then(|found| choose(found, bound, Some(current)));
+                if let (Err(error), false) =
+                    (&chosen, std::mem::replace(has_failed, chosen.is_err()))
+                {
+                    tracing::warn!(
+                        %error,
+                        "the name {name} in `advertise_address` cannot be resolved: advertising {current} \
+                         until it can"
+                    );
+                }
+                chosen.ok()
+            }
+            Self::Machine { seeds, port, evidence } => {
+                let (seeds, port) = (seeds.clone(), *port);
+                let finding =
+                    kvs_system::task::spawn_blocking(move || Candidates::find(&seeds, port));
+                let (ip, reason) = finding.await.ok()?.replace((current, *evidence), bound);
+                *evidence = reason;
+                Some(ip)
+            }
+        }
     }
 }
 
@@ -158,50 +192,7 @@ fn by_default(bound: IpAddr, seeds: &[Seed], port: u16) -> IpAddr {
     if !bound.is_unspecified() {
         return bound;
     }
-    let to_seeds = seeds.iter().flat_map(|seed| {
-        // Machines that share one list of seeds are on it themselves, and may resolve their own name to a loopback
-        // address.
-        let is_this_node =
-            move |from: &IpAddr| from.to_canonical().is_loopback() && seed.port() == port;
-        routes((seed.host(), seed.port())).filter(move |from| !is_this_node(from))
-    });
-    // Without a seed: the address of the default route. Nothing is sent to these addresses, which are
-    // reserved for documentation.
-    let default = ["192.0.2.1", "2001:db8::1"].into_iter().flat_map(|to| routes((to, 9)));
-    let chosen = first_usable(bound, to_seeds).or_else(|| first_usable(bound, default));
-    chosen.or_else(|| first_usable(bound, of_interfaces())).unwrap_or_else(|| loopback(bound))
-}
-
-/// The addresses at which other machines may reach this one. An isolated network has no default route.
-fn of_interfaces() -> impl Iterator<Item = IpAddr> {
-    let interfaces = if_addrs::get_if_addrs().unwrap_or_default().into_iter();
-    interfaces
-        .filter(|found| found.is_oper_up() && !found.is_loopback() && !found.is_link_local())
-        .map(|found| found.ip())
-}
-
-/// A node bound to `::` uses both families. One bound to `0.0.0.0` uses IPv6 only if there is nothing else.
-fn first_usable(bound: IpAddr, addresses: impl Iterator<Item = IpAddr>) -> Option<IpAddr> {
-    let mut ipv6 = None;
-    for address in addresses {
-        if address.is_ipv4() || bound.is_ipv6() {
-            return Some(address);
-        }
-        ipv6 = ipv6.or(Some(address));
-    }
-    ipv6
-}
-
-/// The addresses that the system would send from to reach `target`; nothing is sent.
-fn routes(target: (&str, u16)) -> impl Iterator<Item = IpAddr> {
-    let from = |to: SocketAddr| {
-        let any =
-            if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-        let socket = UdpSocket::bind(SocketAddr::new(any, 0)).ok()?;
-        socket.connect(to).ok()?;
-        Some(socket.local_addr().ok()?.ip())
-    };
-    target.to_socket_addrs().into_iter().flatten().filter_map(from)
+    Candidates::find(seeds, port).best(bound).map_or(loopback(bound), |(ip, _)| ip)
 }
 
 const fn loopback(bound: IpAddr) -> IpAddr {

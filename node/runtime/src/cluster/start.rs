@@ -107,7 +107,7 @@ fn start_with(
     client: SocketAddr,
 ) -> Result<(), ClusterError> {
     let PeerPort { server, socket, advertised, link } = port;
-    let settings = database.settings();
+    let (settings, port) = (database.settings(), server.local_addr().port());
     database.authenticator().set_cluster_file(file);
     own_file::remember(settings, file);
     let boot = BootId(rand::random());
@@ -190,6 +190,9 @@ fn start_with(
         addresses,
         members,
     );
+    let following =
+        address::follow(database.clone(), failure_detector.clone(), seeds.clone(), port);
+    database.lifecycle().spawn_until_stop(following);
     let search = Search {
         engine: engine.clone(),
         connections: connections.clone(),
@@ -199,8 +202,6 @@ fn start_with(
     };
     database.lifecycle().spawn_until_stop(search.run());
     database.lifecycle().spawn(discovery.run());
-    let following = address::follow_name(database.clone(), failure_detector.clone());
-    database.lifecycle().spawn_until_stop(following);
 
     let id = file.borrow().cluster();
     database.audit().set_cluster(id);
