@@ -1,7 +1,7 @@
 //! `kvs member`.
 
 use clap::{Args, Subcommand};
-use kvs_client::full::Liveness;
+use kvs_client::full::{Liveness, PeerStatus};
 use kvs_client::{Client, Member};
 use kvs_system::config::Environment;
 
@@ -37,7 +37,7 @@ struct List {
 /// Remove a lost member, as `kvs cluster remove` does
 #[derive(Debug, Args)]
 pub(crate) struct Forget {
-    /// Id of the member, its first characters, or its name if that is unique
+    /// Id of the member, its first characters, or its name
     pub(crate) node: String,
 
     /// Do not ask for confirmation
@@ -72,16 +72,23 @@ impl List {
 impl Forget {
     pub(crate) async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.member_client(environment).await?;
-        let node = &complete_id(&client, self.node).await?;
+        let mut nodes = lost_namesakes(&client, &self.node).await;
+        if nodes.is_empty() {
+            nodes.push(complete_id(&client, self.node).await?);
+        }
         let question = format!(
-            "Writes that only {node} has will be lost to the cluster, {UNKNOWN_NODES}. Continue?"
+            "Writes that only {} has will be lost to the cluster, {UNKNOWN_NODES}. Continue?",
+            nodes.join(" or ")
         );
         terminal::confirm(self.yes, &question)?;
-        let status = client.full().forget(node).await?;
-        if self.remote.json {
-            return output::json(&status);
+        let mut status = None;
+        for node in &nodes {
+            status = Some(client.full().forget(node).await?);
+            if !self.remote.json {
+                output::line(format_args!("{node} is no longer a member"))?;
+            }
         }
-        output::line(format_args!("{node} is no longer a member"))
+        if self.remote.json { output::json(&status) } else { Ok(()) }
     }
 }
 
@@ -102,6 +109,17 @@ async fn all_members(client: &Client) -> Result<Vec<Member>, Failure> {
         versions_behind: None,
     }));
     Ok(members)
+}
+
+/// The ids of the unreachable members among several of one name. A machine gets a new id whenever it loses its data.
+async fn lost_namesakes(client: &Client, name: &str) -> Vec<String> {
+    // A caller who may not read the cluster can still remove a member by its id.
+    let Ok(status) = client.full().cluster().await else { return Vec::new() };
+    let named = || status.other_members().filter(|peer| peer.name.as_deref() == Some(name));
+    let is_shared = status.name == name || named().count() > 1;
+    // Pods of different sites often have the same names.
+    let is_lost_here = |peer: &&PeerStatus| is_shared && !peer.reachable && !peer.remote;
+    named().filter(is_lost_here).map(|peer| peer.id.to_string()).collect()
 }
 
 /// Completes the first characters of an id. The node itself looks up names.

@@ -143,3 +143,25 @@ async fn a_session_does_not_name_what_others_write_while_it_waits_for_acknowledg
     assert_eq!(written.unwrap_err().status(), Some(202));
     assert_ne!(client.session().unwrap(), other.session().unwrap());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_command_removes_the_former_ids_of_a_member_that_keeps_losing_its_data() {
+    let site = Site::new();
+    let [home, forgetful] = site.cluster::<2>("");
+    let (first, mut second) = (home.start(), forgetful.start());
+    all_connected(&[&first, &second]).await;
+    for _ in 0..2 {
+        second.stop().await;
+        forgetful.wipe();
+        second = forgetful.start();
+        second.wait_until_ready().await;
+    }
+    first
+        .wait_for_status("two lost ids", |status| {
+            status.other_members().filter(|peer| !peer.reachable).count() == 2
+        })
+        .await;
+    assert_eq!(home.run(["cluster", "remove", "node2", "--yes"]).lines().count(), 2);
+    home.run(["put", "lamp", "1", "--acks", "all"]);
+    assert_eq!(second.text("lamp").await.unwrap(), "1");
+}

@@ -16,7 +16,8 @@ use crate::{CommandResult, member, site};
 /// if this command is interrupted. For a restart or an update, just stop a node.
 ///
 /// If it is lost, run this on a node that stays. Writes that only it had are then lost to the cluster, until it comes back and
-/// they are merged. This is refused for a node or site that is reachable.
+/// they are merged. This is refused for a node or site that is reachable. If several members of this site have the name,
+/// as after a machine has lost its data and joined again, all unreachable ones are removed.
 ///
 /// Either way, the purging of tombstones no longer waits for it.
 #[derive(Debug, Args)]

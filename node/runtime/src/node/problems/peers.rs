@@ -54,7 +54,7 @@ fn of_peer(status: &ClusterStatus, peer: &PeerStatus, max_age: Duration) -> Opti
     } else if peer.reachable {
         of_reachable(&name, peer, max_age)?
     } else {
-        unreachable(&name, peer)
+        unreachable(&name, peer, name_in_use(status, peer))
     };
     Some(problem.about(NodeId::new(peer.id)))
 }
@@ -70,12 +70,25 @@ fn founded_apart(name: &str) -> Problem {
     )
 }
 
-fn unreachable(name: &str, peer: &PeerStatus) -> Problem {
+/// The name of a member of this site, if a reachable one has it too.
+fn name_in_use<'a>(status: &ClusterStatus, peer: &'a PeerStatus) -> Option<&'a str> {
+    let name = peer.name.as_deref().filter(|_| !peer.remote)?;
+    let mut reachable = status.other_members().filter(|other| other.reachable && !other.remote);
+    (status.name == name || reachable.any(|other| other.name == peer.name)).then_some(name)
+}
+
+fn unreachable(name: &str, peer: &PeerStatus, shared_name: Option<&str>) -> Problem {
+    let how = |name| {
+        format!(": `kvs cluster remove {name}` removes all unreachable members of that name")
+    };
+    let how = shared_name.map(how).unwrap_or_default();
     let detail = peer.note.as_ref().map(|note| format!(": {note}")).unwrap_or_default();
     Problem::new(
         Code::PeerUnreachable,
         format!("{name} is unreachable{detail}"),
-        "start it, or check the network, and that both have the current cluster file; reads go on, and so do writes whose `acks` do not need it. Only if it is lost for good, remove it from the cluster",
+        format!(
+            "start it, or check the network, and that both have the current cluster file; reads go on, and so do writes whose `acks` do not need it. Only if it is lost for good, remove it from the cluster{how}"
+        ),
     )
 }
 
