@@ -1348,7 +1348,7 @@ spec:
                       others, but no deletes. Without `auth_enabled`, all writes and deletes are allowed.
                     type: boolean
                   audit_max_size:
-                    description: "Maximum size of all archives of the audit log. Above it, the oldest are deleted, even if they are younger than `audit_retention`. Default: no limit, but the node warns when they are filling the disk. Allowed: 64KiB to 1TiB."
+                    description: "Maximum size of all archives of the audit log. Above it, the oldest are deleted, even if they are younger than `audit_retention`. Default: a tenth of the disk, but no limit if `audit_retention` is set or the store is from a release before 0.4. Allowed: 64KiB to 1TiB."
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:

@@ -196,7 +196,8 @@ settings! {
         audit_retention: Option<Duration> = None, between(Duration::seconds(1), Duration::MAX);
 
         /// Maximum size of all archives of the audit log. Above it, the oldest are deleted, even if they are
-        /// younger than `audit_retention`. Default: no limit, but the node warns when they are filling the disk.
+        /// younger than `audit_retention`. Default: a tenth of the disk, but no limit if `audit_retention` is set or
+        /// the store is from a release before 0.4.
         audit_max_size: Option<Size> = None, between(Size::kib(64), Size::gib(1024));
 
         /// Limits the requests and the invalid credentials of each caller on this node. A caller is a user

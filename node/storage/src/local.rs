@@ -185,6 +185,11 @@ pub fn read_only(store: &dyn Read) -> Result<bool, StoreError> {
     Ok(store.get(Column::Local, local::MODE)?.is_some_and(|mode| mode == READ_ONLY))
 }
 
+/// Whether the archives of the audit log have a default limit. Releases before 0.4 promised to keep them.
+pub fn limits_audit(store: &dyn Read) -> Result<bool, StoreError> {
+    Ok(store.get(Column::Local, local::LIMITS_AUDIT)?.is_some())
+}
+
 pub fn read_only_row(read_only: bool) -> OwnedRow {
     let mode = if read_only { READ_ONLY } else { READ_WRITE };
     (local::MODE.to_vec(), mode.to_vec())
@@ -243,6 +248,10 @@ fn read_or_create(
     let survived =
         logged.max(clean.as_ref().map_or(0, |clean| clean.next_sequence.saturating_sub(1)));
     let floor = clock_floor(store)?;
+    // A reset deletes the format, but keeps the clock.
+    if floor == Timestamp::MIN && store.get(Column::Local, local::FORMAT)?.is_none() {
+        batch.put(Column::Local, local::LIMITS_AUDIT, &[1]);
+    }
     let identity = read_or_create_identity(store, now, &mut batch)?;
     let clock_floor = clean.as_ref().map_or(floor, |clean| Timestamp::from_bits(clean.clock));
     let seen = save_accepted(store, identity.node, clock_floor, &mut batch)?;

@@ -1,5 +1,6 @@
 //! A full disk: writes get 507, reads still work, nothing is lost, and writes succeed again as soon as there is space.
 
+mod audit;
 mod deletes;
 mod store;
 

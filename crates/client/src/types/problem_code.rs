@@ -91,6 +91,7 @@ codes! {
     AuditFillsDisk = "audit-fills-disk", Warning, Nothing;
     AuditArchiveMissing = "audit-archive-missing", Note, Nothing;
     AuditIncomplete = "audit-incomplete", Note, Nothing;
+    AuditNearLimit = "audit-near-limit", Note, Nothing;
 }
 
 names! {

@@ -89,7 +89,7 @@ impl ActiveLog {
             reserve: settings.disk_reserve.as_len() as u64,
             data_dir: settings.data_dir.clone(),
             segment: settings.audit_segment.into(),
-            retention: Retention::of(settings),
+            retention: Retention::of(settings, kvs_storage::local::limits_audit(&**store)?),
             tampered: AtomicBool::new(is_broken(&**store, &settings.data_dir, head.as_ref())?),
             head: Mutex::new(head),
             peers: Mutex::new(observed_logs(&**store)?),

@@ -1,6 +1,7 @@
 //! Deletes the oldest archives by `audit_retention` and `audit_max_size`, and warns if archives are filling the disk.
 //!
-//! By default nothing is deleted, since the log is evidence that only its owner may give up.
+//! Without either setting, a store keeps them within a tenth of its disk, unless an earlier release has created it. The limit
+//! does not follow the free space, since anyone who fills the disk could then erase the evidence.
 
 use std::ops::Range;
 use std::path::PathBuf;
@@ -22,11 +23,14 @@ use super::active::{ActiveLog, lock};
 /// How often archives are checked while no new one is written.
 const CHECK_EVERY: Duration = Duration::from_mins(1);
 const WARN_EVERY: Duration = Duration::from_hours(1);
+/// The default limit is the size of the disk divided by this.
+const DISK_DIVISOR: u64 = 10;
 
 #[derive(Debug)]
 pub(super) struct Retention {
     max_age: Option<Duration>,
     max_bytes: Option<u64>,
+    has_default_limit: bool,
     check: Interval,
     warning: Interval,
     /// As of the last check.
@@ -39,17 +43,20 @@ pub struct ArchiveUsage {
     pub bytes: u64,
     /// Whether they have taken a third of the space that they can get, and no limit will stop them in time.
     pub fills_disk: bool,
+    /// The default limit, from when they have reached half of it until the first one is deleted.
+    pub near_limit: Option<u64>,
 }
 
 /// An archive and its size.
 type File = (PathBuf, u64);
 
 impl Retention {
-    pub(super) fn of(settings: &Settings) -> Self {
+    pub(super) fn of(settings: &Settings, is_limited: bool) -> Self {
         let max_age = settings.audit_retention.map(Duration::from);
         Self {
             max_age,
             max_bytes: settings.audit_max_size.map(kvs_config::Size::as_bytes),
+            has_default_limit: is_limited && max_age.is_none() && settings.audit_max_size.is_none(),
             check: Interval::new(max_age.map_or(CHECK_EVERY, |age| age.min(CHECK_EVERY))),
             warning: Interval::new(WARN_EVERY),
             usage: Mutex::default(),
@@ -68,6 +75,19 @@ impl ActiveLog {
         let deleted = self.delete_archives(&archives.sizes()?, safe);
         self.measure(total(&archives.sizes()?), now);
         deleted
+    }
+
+    /// It is read each time, since disks are enlarged. Some file systems report no size.
+    fn default_limit(&self) -> Option<u64> {
+        let capacity = self
+            .retention
+            .has_default_limit
+            .then(|| DiskSpace::capacity(&self.data_dir).ok())??;
+        (capacity > 0).then_some(capacity / DISK_DIVISOR)
+    }
+
+    fn has_deleted(&self) -> bool {
+        self.deleted.load(Ordering::Relaxed) > 0
     }
 
     /// Deletes the archives that exceed a limit.
@@ -94,6 +114,8 @@ impl ActiveLog {
     /// The oldest archives, as far as they exceed a limit, each with the entry that follows it.
     fn excess(&self, files: &[File], now: UnixMillis) -> Result<Vec<(PathBuf, u64)>, AuditError> {
         let Retention { max_age, max_bytes, .. } = self.retention;
+        let has_warned = self.has_deleted() || lock(&self.retention.usage).near_limit.is_some();
+        let max_bytes = max_bytes.or(self.default_limit().filter(|_| has_warned));
         let mut bytes = total(files);
         let mut excess = Vec::new();
         for (path, size) in files {
@@ -142,8 +164,21 @@ impl ActiveLog {
     fn measure(&self, bytes: u64, now: UnixMillis) {
         let space = self.store.disk_space().unwrap_or(DiskSpace::UNLIMITED);
         let room = space.free.saturating_sub(space.reserve);
-        let fills_disk = fills_disk(bytes, room, self.retention.max_bytes);
-        *lock(&self.retention.usage) = ArchiveUsage { bytes, fills_disk };
+        let default_limit = self.default_limit();
+        let fills_disk = fills_disk(bytes, room, self.retention.max_bytes.or(default_limit));
+        let near_limit = default_limit.filter(|limit| bytes > limit / 2 && !self.has_deleted());
+        let before = std::mem::replace(
+            &mut *lock(&self.retention.usage),
+            ArchiveUsage { bytes, fills_disk, near_limit },
+        );
+        if near_limit.is_some() && before.near_limit.is_none() {
+            tracing::warn!(
+                archive_bytes = bytes,
+                limit_bytes = near_limit,
+                "the oldest archives of the audit log will be deleted once all take a tenth of the disk; to keep \
+                 them, copy them elsewhere, or set audit_max_size or audit_retention"
+            );
+        }
         if fills_disk && self.retention.warning.is_due(now) {
             tracing::warn!(
                 archive_bytes = bytes,

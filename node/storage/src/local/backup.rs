@@ -15,7 +15,8 @@ use crate::store::rows::{self, local};
 use crate::store::{Batch, Column, Flush, Read, Store, StoreError};
 
 /// Rows of [`Column::Local`] in a backup. All others are left out, above all private keys.
-const IN_BACKUP: [&[u8]; 13] = [
+const IN_BACKUP: [&[u8]; 14] = [
+    local::LIMITS_AUDIT,
     local::RETENTIONS,
     local::FORMAT,
     local::IDENTITY,
@@ -32,8 +33,8 @@ const IN_BACKUP: [&[u8]; 13] = [
 ];
 
 /// Rows that describe the data, not the node.
-const DATA_ROWS: [&[u8]; 4] =
-    [local::FORMAT, local::CLOCK, local::PURGE_HORIZON, local::RETENTIONS];
+const DATA_ROWS: [&[u8]; 5] =
+    [local::FORMAT, local::CLOCK, local::PURGE_HORIZON, local::RETENTIONS, local::LIMITS_AUDIT];
 
 /// The state of the node that the backup was made of.
 #[derive(Clone, Debug)]
@@ -100,7 +101,7 @@ pub fn convert_to_new_store(
     let node = new_node(store, now)?;
     let new = Identity { cluster: node.cluster.and(Some(cluster)), digest_key, ..node };
     let in_place = [local::MODE, local::TIME, local::LOG_FLOOR, local::MAY_SHARE_CLUSTER_FILE];
-    let batch = conversion(store, &new, cluster, &[DATA_ROWS, in_place].concat())?;
+    let batch = conversion(store, &new, cluster, &[DATA_ROWS.as_slice(), &in_place].concat())?;
     store.write(&batch, Flush::Synced).map(|()| new)
 }
 

@@ -22,6 +22,12 @@ impl DiskSpace {
         Ok(Self { free: free_space(directory)?, reserve })
     }
 
+    /// The size of the whole disk of an existing directory.
+    pub fn capacity(directory: &Path) -> io::Result<u64> {
+        let stat = rustix::fs::statvfs(directory)?;
+        Ok(stat.f_blocks.saturating_mul(stat.f_frsize))
+    }
+
     /// Whether all writes are allowed.
     pub const fn allows_writes(self) -> bool {
         self.free >= self.reserve

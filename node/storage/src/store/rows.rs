@@ -311,6 +311,8 @@ pub mod local {
     pub const REJOINING: &[u8] = b"rejoining";
     /// Followed by a record: a revocation of the store that the node gave up, until it is written again.
     pub const REVOCATION: &[u8] = b"revocation/";
+    /// Exists in stores that were created with a default limit for the archives of the audit log.
+    pub const LIMITS_AUDIT: &[u8] = b"limits_audit";
     /// Where this node and its peers were last.
     pub const ADDRESSES: &[u8] = b"addresses";
     /// Exists from the request to delete all data until that is done.

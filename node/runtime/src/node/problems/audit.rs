@@ -19,6 +19,14 @@ pub(super) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
             "set `audit_max_size` to a size that fits, which deletes the oldest ones, or move them elsewhere",
         ));
     }
+    if let Some(limit) = log.archives.near_limit {
+        let (used, limit) = (log.archives.bytes >> 20, limit >> 20);
+        all.push(Problem::new(
+            Code::AuditNearLimit,
+            format!("this node will begin to delete the oldest archives of its audit log: they take {used} of {limit} MiB"),
+            "to keep them, copy them elsewhere, or set `audit_max_size` or `audit_retention`",
+        ));
+    }
     if log.dropped > 0 {
         all.push(Problem::new(
             Code::AuditIncomplete,
