@@ -14,7 +14,7 @@ use crate::{CommandResult, format, output};
 ///
 /// Two writes of a key are concurrent if they were sent to different nodes, and neither node had the other write yet.
 /// All nodes keep the later one. The other one is listed here for 7 days. So are concurrent changes of one field of
-/// metadata (`KEY/_metadata`) and, without a prefix, of users and groups (`/api/…`).
+/// metadata (`KEY/_metadata`) and, without a prefix, of users, groups and edges (`/api/…`).
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:

@@ -18,6 +18,7 @@ use crate::format::Format;
 use crate::id::{NodeId, VersionId};
 use crate::key::{Key, KeyError, RecordId};
 use crate::merge::{MergeOutcome, Superseded, merge};
+use crate::record_kind::{Conflicts, RecordKind};
 use crate::value::{ContentType, Value};
 use crate::version::{Body, BodyKind, Head, Origin, Version};
 use crate::version_vector::VersionVector;
@@ -32,7 +33,7 @@ const MAX_BASE64: usize = 48 << 20;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Conflict {
-    /// The key of a value or of metadata, or the system key of an account.
+    /// The key of a value or of metadata, or the system key of an account or an edge.
     pub key: Key,
     /// The version that lost, with its value. Of a field, the write that lost, without a body.
     pub lost: Version,
@@ -90,7 +91,8 @@ impl Conflict {
         let had_ended = lost.head().absence(winner.timestamp.millis()).is_some()
             && (lost.body != Body::Tombstone || winner.body == BodyKind::Tombstone);
         let is_plain = winner.knew(lost) || lost.timestamp <= horizon || had_ended;
-        (!key.is_system() && !is_plain).then(|| Self {
+        let is_listed = RecordKind::of_key(key).policies().conflicts == Conflicts::OfVersions;
+        (is_listed && !is_plain).then(|| Self {
             key: key.clone(),
             lost: lost.clone(),
             winner: Winner::of(winner),

@@ -46,6 +46,7 @@ pub mod merge;
 pub mod past;
 pub mod rate_limit;
 pub mod reconciliation;
+pub mod record_kind;
 pub mod retention;
 pub mod rules;
 pub mod seal;

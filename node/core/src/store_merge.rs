@@ -19,7 +19,7 @@ use crate::key::{Kind, RecordId};
 use crate::members::Member;
 use crate::merge::Rank;
 use crate::metadata::Meta;
-use crate::rules::RuleKind;
+use crate::record_kind::{InMerge, RecordKind};
 use crate::version::{Body, Version};
 use crate::wire::EncodedVersion;
 
@@ -108,6 +108,8 @@ pub enum Kept {
     MergedBefore,
     #[error("the user is disabled here")]
     Disabled,
+    #[error("only its values are merged; repeat `kvs apply` to record it here")]
+    Deployment,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -118,6 +120,8 @@ pub enum Withheld {
     Revealed,
     #[error("it is dated in the future, and may have been changed here since")]
     OrderUnknown,
+    #[error("it would give devices access that they do not have here")]
+    AdmitsDevices,
 }
 
 impl MergeBatch {
@@ -130,13 +134,14 @@ impl MergeBatch {
     }
 }
 
-/// Whether a record is merged at all: keys, metadata, rules and accounts are, but not what nodes write by themselves. Tokens and
-/// their signing keys are only valid with the cluster file that they were made with.
+/// Whether a merge considers a record at all. The first accounts are left out, since every store creates its own.
 pub fn is_merged(record: &RecordId, version: &Version, has_same_cluster_file: bool) -> bool {
-    match AccountPath::parse(&record.key) {
-        Some(AccountPath::Token(_) | AccountPath::SigningKey(_)) if !has_same_cluster_file => false,
-        Some(_) => version.timestamp > Timestamp::MIN.next(),
-        None => !record.key.is_system() || RuleKind::of(&record.key).is_some(),
+    let is_initial =
+        version.timestamp <= Timestamp::MIN.next() && AccountPath::parse(&record.key).is_some();
+    match RecordKind::of(record).policies().merge {
+        InMerge::Merged | InMerge::Listed => !is_initial,
+        InMerge::WithClusterFile => has_same_cluster_file && !is_initial,
+        InMerge::Omitted => false,
     }
 }
 
@@ -148,6 +153,9 @@ pub fn merge_record(
     context: &MergeContext,
 ) -> MergeStep {
     let step = merge_by_dates(record, ours, theirs, context);
+    if RecordKind::of(record).policies().merge == InMerge::Listed {
+        return step.body().map_or(MergeStep::Unchanged, |_| MergeStep::Keep(Kept::Deployment));
+    }
     match ours.filter(|_| step.body().is_some()) {
         Some(ours) if context.is_replaced_here && !context.is_replaced_there => {
             MergeStep::Keep(if ours.body == Body::Tombstone { Kept::Deleted } else { Kept::Newer })

@@ -63,6 +63,14 @@ async fn a_full_node_is_ready_only_while_no_other_has_space() {
     all_ready(&[&second, &first]).await;
     first.delete("old").await;
     second.wait_for_absence("old").await;
+    homes[0].run(["chmod", "cdwr--------", "new"]);
+    let has_mode = async || {
+        second
+            .fetch("/kv/new/_metadata")
+            .await
+            .is_some_and(|body| String::from_utf8_lossy(&body).contains("cdwr--------"))
+    };
+    wait::until("the mode reaches the other full node", has_mode).await;
     disks.iter().for_each(Disk::heal);
     all_converged(&[&first, &second]).await;
 }

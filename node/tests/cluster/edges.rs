@@ -7,6 +7,7 @@ mod disks;
 mod enrolment;
 mod fleet;
 mod losses;
+mod merges;
 mod partial;
 mod prefixes;
 mod releases;

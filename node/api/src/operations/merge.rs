@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use kvs_client::{MergeAction, Merged, MergedRecord};
 use kvs_core::account::{AccountPath, may_change};
+use kvs_core::record_kind::RecordKind;
 use kvs_core::store_merge::provenance::Provenance;
 use kvs_core::store_merge::{MergeBatch, MergeStep};
 use kvs_core::{Kind, RecordId, ScopeSet, UnixMillis};
@@ -143,9 +144,15 @@ async fn check_lag(node: &Node, began: UnixMillis) -> Result<(), Error> {
 
 fn describe_record(record: &RecordId, action: MergeAction, reason: Option<String>) -> MergedRecord {
     let key = record.key.as_str();
-    let (kind, name) = match (AccountPath::parse(&record.key), record.kind) {
-        (None, Kind::Value) => ("key", key.to_owned()),
-        (None, Kind::Meta) => ("metadata", key.to_owned()),
+    let segment = |at| key.split('/').nth(at).unwrap_or_default().to_owned();
+    let (kind, name) = match (AccountPath::parse(&record.key), RecordKind::of(record)) {
+        (None, RecordKind::Metadata) => ("metadata", key.to_owned()),
+        (None, RecordKind::Edge) => ("edge", segment(2)),
+        (None, RecordKind::Enrolment) => ("enrolment", segment(2)),
+        (None, RecordKind::EdgeSecret) => ("edge secret", segment(2)),
+        (None, RecordKind::EdgeAuthority) => ("edge authority", segment(3)),
+        (None, RecordKind::Deployment) => ("deployment", segment(3)),
+        (None, _) => ("key", key.to_owned()),
         (Some(AccountPath::User(name)), _) => ("user", name.to_string()),
         (Some(AccountPath::Group(name)), _) => ("group", name.to_string()),
         (Some(AccountPath::Membership(group, user)), _) => {

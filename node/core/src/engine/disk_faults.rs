@@ -3,7 +3,7 @@
 //! | fault | the node | its peers |
 //! | --- | --- | --- |
 //! | damaged | announces that in its hellos, and replicates what it can read, since it may have the only copy of a write | take over its roles, and wait for it only until a sync fails |
-//! | full | announces that in its hellos, and takes only deletes and system records | the same |
+//! | full | announces that in its hellos, and takes only deletes, metadata and system records | the same |
 //! | failing or hung | **withdraws**: it closes its links, sends nothing, and refuses every request | treat it like a node that is down |
 //!
 //! A damaged or full node keeps its roles if no node of its site is better off, so clients can still read and delete.

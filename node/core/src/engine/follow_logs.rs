@@ -1,7 +1,7 @@
 //! Following the logs of peers: what they accept from their clients arrives within milliseconds.
 
 use super::failures::Exchange;
-use super::partial_sync::fits_full_disk;
+use super::partial_sync::apply_on_full_disk;
 use super::peer::SyncPriority;
 use super::status::LogStream;
 use super::{
@@ -110,7 +110,7 @@ impl Engine {
     fn write_what_fits<H: Host>(
         &mut self,
         id: NodeId,
-        mut versions: Vec<(RecordId, Version)>,
+        versions: Vec<(RecordId, Version)>,
         position: Option<LogPosition>,
         interval: Option<(NodeId, LogInterval)>,
         host: &mut H,
@@ -120,8 +120,8 @@ impl Engine {
             return Ok(true);
         }
         self.peers.entry(id).or_default().has_skipped_values = true;
-        versions.retain(fits_full_disk);
-        self.write_streamed(id, versions, None, None, host).map(|()| false)
+        apply_on_full_disk(versions, |part| self.write_streamed(id, part, None, None, host))
+            .map(|_| false)
     }
 
     /// Writes versions in one batch with what they complete, so that a node that restarts still knows that it has them.

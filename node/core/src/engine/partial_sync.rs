@@ -10,6 +10,7 @@ use super::readiness::cannot_serve;
 use super::{Engine, Now};
 use crate::id::NodeId;
 use crate::key::RecordId;
+use crate::record_kind::{OnFullDisk, RecordKind};
 use crate::version::{Body, Version};
 
 /// Each such sync finds the same differences, so the pause after it is this many times as long as it took.
@@ -24,9 +25,22 @@ pub(super) enum Lacking {
     ThisNode,
 }
 
-/// What a full disk still takes: deletes free space, and system records revoke tokens.
-pub(super) fn fits_full_disk((record, version): &(RecordId, Version)) -> bool {
-    record.key.is_system() || matches!(version.body, Body::Tombstone)
+/// Writes what a full disk still takes, and returns whether that was all. A batch is refused as a whole, so those versions
+/// that may not fit get one of their own, which holds up no revocation.
+pub(super) fn apply_on_full_disk<E>(
+    versions: Vec<(RecordId, Version)>,
+    mut apply: impl FnMut(Vec<(RecordId, Version)>) -> Result<(), E>,
+) -> Result<bool, E> {
+    let (mut accepted, mut limited, mut is_complete) = (Vec::new(), Vec::new(), true);
+    for (record, version) in versions {
+        match RecordKind::of(&record).policies().full_disk {
+            OnFullDisk::Accepted => accepted.push((record, version)),
+            OnFullDisk::Refused if version.body != Body::Tombstone => is_complete = false,
+            OnFullDisk::Limited | OnFullDisk::Refused => limited.push((record, version)),
+        }
+    }
+    apply(accepted)?;
+    Ok((limited.is_empty() || apply(limited).is_ok()) && is_complete)
 }
 
 impl Engine {

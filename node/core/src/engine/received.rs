@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::partial_sync::fits_full_disk;
+use super::partial_sync::apply_on_full_disk;
 use super::{Engine, Host, Now, origins};
 use crate::clock::Timestamp;
 use crate::id::NodeId;
@@ -36,18 +36,17 @@ impl Engine {
         now: Now,
         host: &mut H,
     ) -> Result<Result<bool, Refusal>, H::Error> {
-        let mut versions = match self.decode_from(peer, batch, now) {
+        let versions = match self.decode_from(peer, batch, now) {
             Ok(versions) => versions,
             Err(refusal) => return Ok(Err(refusal)),
         };
-        let count = versions.len();
-        if self.is_full() {
-            versions.retain(fits_full_disk);
-        }
-        let is_complete = versions.len() == count;
         let concerns_members = contains_members(&versions);
         self.note_arrivals(origins(&versions));
-        host.apply(versions, &[])?;
+        let is_complete = if self.is_full() {
+            apply_on_full_disk(versions, |part| host.apply(part, &[]))?
+        } else {
+            host.apply(versions, &[]).map(|()| true)?
+        };
         if self.is_remote(peer) {
             self.forward_repaired(batch);
         }

@@ -37,11 +37,12 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 ///
 /// Without FILE, run this on the machine of a node that has rejoined: it merges the stores that the node has kept.
 ///
-/// Adds its keys, metadata, users and groups, and repeats its deletes. Of two versions of a key the later one wins, as
+/// Adds its keys, metadata, users, groups and edges, and repeats its deletes. Of two versions of a key the later one wins, as
 /// between nodes. An account that both stores created under one name stays as it is here. Each change is a new write, so
 /// the command can be interrupted and repeated. It requires all scopes, and that all members can be reached.
 ///
-/// It withholds modes that would open keys of the cluster, keys that more users could read than in the backup, and versions
+/// It withholds modes that would open keys of the cluster, keys that more users could read than in the backup, new access
+/// for edges, and versions
 /// from the future that might replace later writes. It then exits with 1.
 ///
 /// The backup is unpacked into a temporary folder beside it, or else in TMPDIR.
@@ -70,7 +71,7 @@ pub(super) struct Options {
     #[arg(long, short = 'n')]
     dry_run: bool,
 
-    /// Also merge what opens keys to more users than their own store does
+    /// Also merge what opens keys to more users than their own store does, or gives edges access
     #[arg(long)]
     allow_wider_access: bool,
 
@@ -156,7 +157,7 @@ struct Merging {
     /// What all requests have in common.
     empty_batch: MergeBatch,
     has_same_cluster_file: bool,
-    account_names: BTreeMap<String, String>,
+    names: BTreeMap<String, String>,
     sync_timeout: Duration,
     prints_json: bool,
     lines_left: u64,
@@ -191,13 +192,13 @@ impl Merging {
         let sync_timeout = SYNC_TIMEOUT + status.as_ref().map_or(Duration::ZERO, relay_time);
         let has_same_cluster_file =
             status.is_some_and(|status| Some(status.cluster) == source.manifest.cluster);
-        let account_names = source.account_names()?;
+        let names = source.names()?;
         let summary = Summary { dry_run: options.dry_run, ..Summary::default() };
         Ok(Self {
             client,
             empty_batch,
             has_same_cluster_file,
-            account_names,
+            names,
             sync_timeout,
             prints_json,
             lines_left: options.most_lines.unwrap_or(u64::MAX),
@@ -257,8 +258,11 @@ impl Merging {
     }
 
     fn report(&mut self, mut record: MergedRecord) -> CommandResult {
-        if record.kind == "membership" {
-            let named = |id| self.account_names.get(id).map_or(id, String::as_str);
+        if matches!(
+            record.kind.as_str(),
+            "membership" | "edge" | "edge secret" | "enrolment" | "deployment"
+        ) {
+            let named = |id| self.names.get(id).map_or(id, String::as_str);
             record.name = record.name.split('/').map(named).collect::<Vec<_>>().join("/");
         }
         let MergedRecord { kind, name, action, reason } = &record;
@@ -306,7 +310,7 @@ impl Summary {
         }
         Err(Failure::new(
             "some records are withheld, so keep the backup; if more users could read them, correct the \
-             modes with `kvs chmod` and repeat the command, or add --allow-wider-access; if they are dated in the \
+             modes with `kvs chmod` and repeat the command, or add --allow-wider-access, which also admits edges; if they are dated in the \
              future, restore the backup on a separate node, and copy those that you need",
         ))
     }

@@ -2,6 +2,7 @@
 
 use kvs_core::account::AccountPath;
 use kvs_core::conflict::{self, Conflict};
+use kvs_core::record_kind::RecordKind;
 use kvs_core::{Body, Key, Kind, Prefix, RecordId, Right, UnixMillis, Version, VersionId};
 
 use super::{Cursor, KeyFilter, Page, View, decode, live};
@@ -81,6 +82,9 @@ impl View<'_> {
 
     fn may_see_conflict(&self, conflict: &Conflict) -> Result<bool, StoreError> {
         match (&conflict.field, AccountPath::parse(&conflict.key)) {
+            _ if RecordKind::of_key(&conflict.key) == RecordKind::Edge => {
+                Ok(self.caller.permits(Right::ReadUsers))
+            }
             (None, _) if self.is_withdrawn(&conflict.key, &conflict.lost)? => Ok(false),
             (None, _) => self.may_read(&conflict.key, Some(&conflict.lost.head())),
             (Some(_), None) => self.may_read_metadata(&conflict.key),
@@ -109,7 +113,12 @@ impl View<'_> {
 
     /// The version that won a conflict, if this node still has it.
     pub fn winner(&self, conflict: &Conflict) -> Result<Option<Version>, StoreError> {
-        let current = self.newest(&conflict.key)?.map(|(_, version)| version);
+        // Whoever may see the conflict of an edge may see both of its versions.
+        let current = match RecordKind::of_key(&conflict.key) {
+            RecordKind::Edge => self.row(&RecordId::value(conflict.key.clone()))?,
+            _ => self.newest(&conflict.key)?,
+        };
+        let current = current.map(|(_, version)| version);
         if let Some(version) = current.filter(|version| version.uuid == conflict.winner.uuid) {
             return Ok(Some(version));
         }

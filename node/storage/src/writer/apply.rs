@@ -24,6 +24,7 @@ use kvs_core::audit::{Event, KeyHasher, Outcome as AuditOutcome, Subject};
 use kvs_core::conflict::{self, Conflict};
 use kvs_core::decide::{WriteContext, merge_fields};
 use kvs_core::digest::DigestKey;
+use kvs_core::record_kind::{OnFullDisk, RecordKind};
 use kvs_core::retention::Retentions;
 use kvs_core::seen::Interval;
 use kvs_core::timekeeper::Now;
@@ -409,6 +410,10 @@ impl Applier {
             }
         }
         let arrival = if received.is_some() { Arrival::FromPeer } else { Arrival::Local };
+        debug_assert!(
+            received.is_some() || RecordKind::of(&write.record) != RecordKind::Unknown,
+            "a new record needs a kind"
+        );
         let last_received = received.max(current.as_ref().and_then(|found| found.last_received));
         let decision = decide_on(&write.record, current.as_ref(), command, &context);
         if let Decision::Commit { version, .. } | Decision::Lost { version, .. } = &decision
@@ -498,12 +503,14 @@ fn decide_on(
     }
 }
 
-/// Whether there is space for `version` in place of `current`. System records are small and always fit: without them,
-/// tokens could not be revoked and members could not leave.
+/// Whether there is space for `version` in place of `current`.
 fn fits(space: DiskSpace, record: &RecordId, current: Option<&Current>, version: &Version) -> bool {
     space.allows_writes()
-        || record.key.is_system()
-        || space.allows_deletes() && frees_space(current, version)
+        || match RecordKind::of(record).policies().full_disk {
+            OnFullDisk::Accepted => true,
+            OnFullDisk::Limited => space.allows_deletes(),
+            OnFullDisk::Refused => space.allows_deletes() && frees_space(current, version),
+        }
 }
 
 /// Whether the record takes less space after the purge of its tombstone or expired value.

@@ -2,12 +2,15 @@
 
 use kvs_core::id::NodeTag;
 use kvs_core::members::Member;
+use kvs_core::record_kind::RecordKind;
+use kvs_core::rules;
 use kvs_core::seen::Seen;
 use kvs_core::store_merge::access::{opens, reveals};
 use kvs_core::store_merge::provenance::{Provenance, merge_again};
 use kvs_core::store_merge::{MergeBatch, MergeContext, MergeStep, Offer, Withheld, is_merged};
 use kvs_core::wire::VersionError;
-use kvs_core::{Body, Key, Kind, Meta, RecordId, Timestamp, UnixMillis, Version, VersionId};
+use kvs_core::{Body, Key, Meta, RecordId, Timestamp, UnixMillis, Version, VersionId};
+use kvs_runtime::database::edges::EdgeRecord;
 use kvs_storage::records::View;
 use kvs_storage::store::{Column, StoreError, rows};
 
@@ -113,13 +116,16 @@ impl Planner {
         };
         let (step, provenance) =
             merge_again(record, (ours.as_ref(), provenance.as_ref()), version, &context);
-        let withheld = match (step.body(), record.kind) {
-            _ if self.batch.may_open || record.key.is_system() => None,
-            (Some(body), Kind::Meta) => {
+        let withheld = match (step.body(), RecordKind::of(record)) {
+            _ if self.batch.may_open => None,
+            (Some(body), RecordKind::Metadata) => {
                 opens_own_keys(view, &record.key, body)?.then_some(Withheld::OpensKeys)
             }
-            (Some(Body::Value(_)), Kind::Value) => {
+            (Some(Body::Value(_)), RecordKind::Value) => {
                 self.is_revealed(view, offered)?.then_some(Withheld::Revealed)
+            }
+            (Some(_), RecordKind::Edge | RecordKind::Enrolment | RecordKind::EdgeSecret) => {
+                admits_devices(ours.as_ref(), version).then_some(Withheld::AdmitsDevices)
             }
             _ => None,
         };
@@ -148,6 +154,15 @@ impl Planner {
             }
         }
         Ok(reveals(&there, &here.unwrap_or_default()))
+    }
+}
+
+fn admits_devices(ours: Option<&Version>, theirs: &Version) -> bool {
+    match (ours.and_then(rules::parse), rules::parse(theirs)) {
+        (Some(EdgeRecord::Grant(_, ours)), Some(EdgeRecord::Grant(_, theirs))) => {
+            !ours.include(&theirs)
+        }
+        _ => true,
     }
 }
 

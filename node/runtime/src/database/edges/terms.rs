@@ -67,6 +67,14 @@ impl Terms {
         self.grant.push.iter().any(|prefix| is_within(key, prefix))
     }
 
+    /// Whether the other terms let no device log in, read or write that cannot under these.
+    pub fn include(&self, other: &Self) -> bool {
+        let pulls = |key: &String| self.grant.pull.iter().any(|prefix| is_within(key, prefix));
+        other.grant.pull.iter().all(pulls)
+            && other.owned().all(|prefix| self.grants_push(prefix))
+            && other.secrets.iter().all(|secret| self.secrets.contains(secret))
+    }
+
     /// Begins a change. Revisions follow the time, so that they still grow after the hub was restored.
     pub fn revise(&mut self, at_least: u64) {
         self.revision = at_least.max(self.revision.saturating_add(1));

@@ -10,11 +10,12 @@ use kvs_core::members::Member;
 use kvs_core::store_merge::Offer;
 use kvs_core::wire::EncodedVersion;
 use kvs_core::{
-    Format, Key, Kind, NodeId, Prefix, RecordId, Timestamp, UnixMillis, Version, codec,
+    Format, Key, Kind, NodeId, Prefix, RecordId, Timestamp, UnixMillis, Version, codec, rules,
 };
 use kvs_runtime::backup::{self, Manifest, Progress};
 use kvs_runtime::cluster::replication::stored_members;
 use kvs_storage::local;
+use kvs_storage::records::deployments::{CURRENT_FOLDER, Current};
 use kvs_storage::records::{self, MetaKeys};
 use kvs_storage::store::{Column, Read as _, RocksStore, StoreError, rows};
 use tempfile::TempDir;
@@ -102,8 +103,8 @@ impl Source {
         Ok(offer)
     }
 
-    /// The names of users and groups by their ids.
-    pub(super) fn account_names(&self) -> Result<BTreeMap<String, String>, Failure> {
+    /// The names of users and groups by their ids, and deployed prefixes by their hashes.
+    pub(super) fn names(&self) -> Result<BTreeMap<String, String>, Failure> {
         let mut names = BTreeMap::new();
         for folder in ["_system/users", "_system/groups"] {
             let (start, end) = Prefix::Under(Key::system(folder)?).range(Kind::Value);
@@ -117,6 +118,13 @@ impl Source {
                     names.insert(id.to_owned(), name.to_string());
                 }
             }
+        }
+        for (row_key, version) in
+            records::versions_in(&self.store, rows::system_range(CURRENT_FOLDER)?)?
+        {
+            let hash =
+                rows::record_of(&row_key)?.key.as_str().rsplit('/').next().map(str::to_owned);
+            names.extend(hash.zip(rules::parse(&version).map(|current: Current| current.prefix)));
         }
         Ok(names)
     }

@@ -3,7 +3,7 @@
 //! partition, only the last write is listed.
 
 use kvs_core::conflict::Conflict;
-use kvs_core::fields::Field;
+use kvs_core::record_kind::{Conflicts, RecordKind};
 use kvs_core::{Format, MergeOutcome, RecordId, UnixMillis, Version, merge};
 
 use super::staging::Current;
@@ -44,7 +44,7 @@ impl Applier {
         let horizon = self.purge_horizon;
         let found = match merge(&current.head.rank(), &received.rank()) {
             MergeOutcome::Same => None,
-            _ if !Field::of(record).is_empty() => {
+            _ if RecordKind::of(record).policies().conflicts == Conflicts::OfFields => {
                 let versions = [&current.version()?, received];
                 return Some(Conflict::find_in_fields(record, versions, horizon));
             }

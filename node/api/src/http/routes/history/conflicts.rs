@@ -7,7 +7,9 @@ use kvs_client::{JSON_CONTENT_TYPE, Page as PageView, RevisionOp};
 use kvs_core::account::{AccountPath, Directory};
 use kvs_core::conflict::{Conflict, FieldValues, Winner};
 use kvs_core::fields::Field;
-use kvs_core::{Key, Prefix, UnixMillis, UserId, Version};
+use kvs_core::record_kind::RecordKind;
+use kvs_core::{Key, Prefix, UnixMillis, UserId, Version, rules};
+use kvs_runtime::database::edges::EdgeRecord;
 use kvs_storage::records::{ConflictPosition, Cursor as _, View};
 use kvs_storage::store::StoreError;
 use serde_json::value::to_raw_value;
@@ -65,8 +67,8 @@ pub(crate) fn describe(operation: Description) -> Description {
     operation
         .summary("Lists conflicts at and below a prefix, the latest first")
         .details("Two writes of a key conflict if neither node had the other one's write yet. All nodes list a \
-             conflict for 7 days. Before `kvs cluster upgrade` to format 3, none are recorded. Conflicts of users \
-             and groups are listed without a prefix, for callers who may read these.")
+             conflict for 7 days. Before `kvs cluster upgrade` to format 3, none are recorded. Conflicts of users, \
+             edges and groups are listed without a prefix, for callers who may read users or groups.")
         .paged()
         .answers::<PageView<api::Conflict>>(200, "The conflicts, with both values.")
 }
@@ -98,6 +100,11 @@ pub(crate) fn item(view: &View<'_>, conflict: &Conflict) -> Result<api::Conflict
             (with_field(lost, *field, lost_value), with_field(winner, *field, value));
         return Ok(api::Conflict { key: format!("{key}/_metadata"), reason, lost, winner });
     }
+    let with_content = if RecordKind::of_key(&conflict.key) == RecordKind::Edge {
+        with_terms
+    } else {
+        with_content
+    };
     let winner = match view.winner(conflict)? {
         Some(version) => with_content(winner, &version)?,
         None => winner,
@@ -110,8 +117,14 @@ pub(crate) fn item(view: &View<'_>, conflict: &Conflict) -> Result<api::Conflict
     })
 }
 
-/// The route of the account with this key; nothing for other keys. It has ids in place of names that are gone.
+/// The route of the account or edge with this key; nothing for other keys. It has ids in place of names that are gone.
 fn account_route(directory: &Directory, key: &Key, now: UnixMillis) -> Option<String> {
+    if RecordKind::of_key(key) == RecordKind::Edge {
+        let id: UserId = key.as_str().rsplit('/').next()?.parse().ok()?;
+        let name =
+            directory.user_by_id(id, now).map_or(id.to_string(), |user| user.name.to_string());
+        return Some(format!("/api/edges/{name}"));
+    }
     let (group, user) = match AccountPath::parse(key)? {
         AccountPath::User(name) => return Some(format!("/api/users/{name}")),
         AccountPath::Group(name) => return Some(format!("/api/groups/{name}")),
@@ -133,6 +146,20 @@ fn with_field(shown: ConflictVersion, field: Field, value: &Json) -> ConflictVer
     };
     let data = to_raw_value(&json!({ field.name(): value })).ok();
     ConflictVersion { op: Some(RevisionOp::Put), data, ..shown }
+}
+
+/// Adds the prefixes and addresses of an edge. Its record also has the hashes of secrets.
+fn with_terms(shown: ConflictVersion, version: &Version) -> Result<ConflictVersion, StoreError> {
+    let Some(EdgeRecord::Grant(_, terms)) = rules::parse(version) else { return Ok(shown) };
+    let data =
+        json!({ "pull": terms.grant.pull, "push": terms.grant.push, "hub": terms.route.hub });
+    let data = to_raw_value(&data).map_err(|error| StoreError::Failed(error.to_string()))?;
+    Ok(ConflictVersion {
+        op: Some(RevisionOp::Put),
+        data: Some(data),
+        author: history::author(version),
+        ..shown
+    })
 }
 
 /// Adds the author of a version, and its value or that it is a delete.
