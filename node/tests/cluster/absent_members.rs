@@ -165,3 +165,32 @@ async fn one_command_removes_the_former_ids_of_a_member_that_keeps_losing_its_da
     home.run(["put", "lamp", "1", "--acks", "all"]);
     assert_eq!(second.text("lamp").await.unwrap(), "1");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_merge_names_the_keys_whose_tombstones_the_merged_store_has_purged() {
+    let site = Site::new();
+    let homes = site.cluster::<2>("tombstone_retention: 1s\n");
+    let (first, second) = (homes[0].start(), homes[1].start());
+    all_connected(&[&first, &second]).await;
+    homes[0].run(["put", "deleted", "1", "--acks", "all"]);
+    second.stop().await;
+    first.put("unseen", "1").await;
+    first.stop().await;
+    let second = homes[1].start_ready().await;
+    homes[1].run(["cluster", "remove", "node1", "--yes"]);
+    second.delete("deleted").await;
+    let is_purged =
+        async || second.client().get("deleted").await.unwrap_err().to_string().contains("never");
+    wait::until("the tombstone is purged", is_purged).await;
+    let created = homes[1].run(["backup", "create"]);
+    let backup = homes[1].data().join("backups").join(created.split(':').next().unwrap());
+    second.stop().await;
+
+    let _first = homes[0].start_ready().await;
+    let printed = homes[0].run(["cluster", "merge", backup.to_str().unwrap(), "--dry-run"]);
+    assert!(
+        printed.contains("keep key deleted: the merged store seems to have deleted it"),
+        "{printed}"
+    );
+    assert!(!printed.contains("unseen"), "{printed}");
+}

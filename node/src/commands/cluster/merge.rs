@@ -1,5 +1,6 @@
 //! `kvs cluster merge`.
 
+mod purged;
 mod source;
 
 use std::collections::BTreeMap;
@@ -146,6 +147,11 @@ fn merge(
         merging
             .send_all(source, |record| record.kind == Kind::Value && !record.key.is_system())
             .await?;
+        for name in purged::find(source, &merging.client).await? {
+            let (kind, reason) = ("key".to_owned(), Some(purged::REASON.to_owned()));
+            merging.summary.maybe_deleted += 1;
+            merging.report(MergedRecord { kind, name, action: MergeAction::Keep, reason })?;
+        }
         summary = merging.summary;
         if remote.json { output::json(&summary) } else { output::line(&summary) }
     })?;
@@ -300,6 +306,8 @@ struct Summary {
     unchanged: u64,
     /// Those of `added` that the cluster may have deleted.
     uncertain: u64,
+    /// Those of `kept` that the other store seems to have deleted.
+    maybe_deleted: u64,
     dry_run: bool,
 }
 
@@ -318,7 +326,17 @@ impl Summary {
 
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { added, replaced, deleted, kept, withheld, unchanged, uncertain, dry_run } = self;
+        let Self {
+            added,
+            replaced,
+            deleted,
+            kept,
+            withheld,
+            unchanged,
+            uncertain,
+            maybe_deleted,
+            dry_run,
+        } = self;
         if *dry_run {
             write!(f, "{added} to add, {replaced} to replace, {deleted} to delete")?;
         } else {
@@ -328,6 +346,12 @@ impl fmt::Display for Summary {
             write!(f, ", {withheld} withheld")?;
         }
         write!(f, ", {kept} kept, {unchanged} unchanged")?;
+        if *maybe_deleted > 0 {
+            write!(
+                f,
+                "; the merged store seems to have deleted {maybe_deleted} of the kept keys, so check them"
+            )?;
+        }
         if *uncertain > 0 {
             write!(
                 f,
