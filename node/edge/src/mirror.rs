@@ -21,6 +21,7 @@ mod buffer;
 mod compare;
 mod confirm;
 mod copy;
+mod facts;
 mod fork;
 mod host;
 mod prefixes;
@@ -38,7 +39,7 @@ use kvs_types::{Timestamp, UnixMillis};
 use self::assignment::Transition;
 use self::compare::{COMPARE_SOON, Phase};
 use self::confirm::Stored;
-use self::copy::Corrections;
+use self::copy::{Corrections, Unsent};
 pub use self::fork::{Journal, Journals};
 pub use self::host::{Fault, Host, Incoming, Local, LocalChanges, State};
 pub use self::prefixes::FoundCopies;
@@ -82,7 +83,7 @@ pub struct Mirror<H> {
     /// The result of deleting the copies that are no longer pulled, once that was tried.
     eviction: Option<Result<(), Fault>>,
     /// Keys that cannot be copied, with the reason.
-    refused: BTreeMap<String, String>,
+    refused: BTreeMap<String, Unsent>,
     refused_retry: Backoff,
     corrections: Corrections,
     /// The uptime at which another store last pushed under this name, while the mirror ran.
@@ -360,8 +361,9 @@ impl<H: Host> Mirror<H> {
     fn problem(&mut self) -> Option<String> {
         let status = &mut self.state.status;
         let shown = self.refused.iter().take(SHOWN_REFUSALS);
-        status.refused =
-            shown.map(|(key, why)| RefusedKey { key: key.clone(), reason: why.clone() }).collect();
+        status.refused = shown
+            .map(|(key, why)| RefusedKey { key: key.clone(), reason: why.to_string() })
+            .collect();
         status.pending_writes = self.refused.len() as u64;
         status.is_change_held = self.transition.needs_person;
         let behind = self.is_catching_up.then(|| "the edge is catching up with the hub".to_owned());

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kvs_types::VersionId;
+use thiserror::Error;
 
-use super::verdict::{CONTESTED, NOT_IN_SYNC, Verdict};
+use super::verdict::{Obstacle, Verdict, judge};
 use super::{Fault, Host, Incoming, Local, Mirror, unexpected};
 use crate::message::{Entry, MAX_KEYS, Outcome, Request, Response};
 use crate::status::Direction;
@@ -17,10 +18,19 @@ const SECOND_WRITER: &str = "pushing pauses for ten minutes, since a second writ
                              the hub; look for a clone of this edge, or for another edge with this prefix \
                              in `kvs edge list`";
 const BLIND_WRITES: &str = "clients wrote pushed keys before this edge knew that the hub has them: the values of the hub \
-                            have returned, and theirs are in the history";
+                            have returned, and `kvs conflicts` at the edge lists theirs";
 
 /// Hashes that keys had at the hub after a change there.
 type Echoes = BTreeMap<String, Option<u64>>;
+
+/// Why a pushed key differs between the stores.
+#[derive(Debug, Error)]
+pub(super) enum Unsent {
+    #[error(transparent)]
+    Deferred(Obstacle),
+    #[error("{0}")]
+    Refused(String),
+}
 
 /// How often versions had to be pushed because the hub had changed. This finds second writers that leave no receipt.
 #[derive(Debug, Default)]
@@ -100,24 +110,35 @@ impl<H: Host> Mirror<H> {
         while !doubtful.is_empty() {
             let keys = doubtful.iter().map(|local| local.entry.key.clone()).collect();
             let entries = self.read_hub(keys).await?;
-            let (mut returned, mut settled) = (Vec::new(), Vec::new());
+            let (mut writes, mut settled) = (Vec::new(), Vec::new());
             self.confirm_forks();
             for (local, hub) in doubtful.drain(..entries.len()).zip(entries) {
-                match self.judge(at, &local, &hub) {
-                    Verdict::Equal => settled.push(hub.key),
-                    Verdict::Push => pushed.push(local),
-                    Verdict::Wait(reason) => drop(self.refused.insert(hub.key, reason.to_owned())),
-                    Verdict::Return => {
-                        if self.is_blind(at, &local) && !local.lacks_lineage {
+                if local.entry.content == hub.content {
+                    settled.push(hub.key);
+                    continue;
+                }
+                let facts = self.facts(at, &local, &hub);
+                match judge(facts) {
+                    Verdict::Wait(obstacle) => {
+                        self.refused.insert(hub.key, Unsent::Deferred(obstacle));
+                    }
+                    Verdict::Push { is_conflict } => {
+                        writes.extend(is_conflict.then_some(Incoming::Losing(hub)));
+                        pushed.push(local);
+                    }
+                    Verdict::Return { is_conflict } => {
+                        if facts.is_blind && is_conflict {
                             self.state.status.note(self.host.now(), BLIND_WRITES);
                         }
+                        let returned =
+                            if is_conflict { Incoming::Winning } else { Incoming::Returned };
                         settled.push(hub.key.clone());
-                        returned.push(Incoming::Returned(hub, local.version));
+                        writes.push(returned(hub, local.version));
                     }
                 }
             }
-            if !returned.is_empty() {
-                self.host.write(&self.state, returned).await?;
+            if !writes.is_empty() {
+                self.write_verdicts(writes).await?;
                 if !echoes.is_empty() {
                     self.report_soon();
                 }
@@ -129,6 +150,21 @@ impl<H: Host> Mirror<H> {
         self.push(at, pushed, echoes).await
     }
 
+    /// A value does not return if a client writes its key meanwhile. That write is then pushed over it, without a verdict.
+    async fn write_verdicts(&mut self, writes: Vec<Incoming>) -> Result<(), Fault> {
+        self.host.write(&self.state, writes.clone()).await?;
+        let mut overtaken = Vec::new();
+        for write in writes {
+            let (Incoming::Returned(hub, _) | Incoming::Winning(hub, _)) = write else { continue };
+            let found = self.host.read(std::slice::from_ref(&hub.key)).await?;
+            if hub.content.is_some() && found.iter().any(|local| local.entry.content != hub.content)
+            {
+                overtaken.push(Incoming::Losing(hub));
+            }
+        }
+        if overtaken.is_empty() { Ok(()) } else { self.host.write(&self.state, overtaken).await }
+    }
+
     async fn push(
         &mut self,
         at: usize,
@@ -138,7 +174,7 @@ impl<H: Host> Mirror<H> {
         let limit = self.reported.as_ref().map_or(usize::MAX, |reported| reported.max_value);
         for local in locals.extract_if(.., |local| local.entry.size() > limit) {
             let reason = format!("the hub accepts values of at most {limit} bytes");
-            self.refused.insert(local.entry.key, reason);
+            self.refused.insert(local.entry.key, Unsent::Refused(reason));
         }
         if locals.is_empty() {
             return Ok(());
@@ -166,7 +202,9 @@ impl<H: Host> Mirror<H> {
                 self.yield_to_second_writer(at);
             }
             match outcome {
-                Outcome::Refused(reason) => self.refused.insert(local.entry.key, reason),
+                Outcome::Refused(reason) => {
+                    self.refused.insert(local.entry.key, Unsent::Refused(reason))
+                }
                 Outcome::Written | Outcome::Unchanged => self.refused.remove(&local.entry.key),
             };
         }
@@ -175,8 +213,10 @@ impl<H: Host> Mirror<H> {
 
     /// The keys that wait for a verdict. They may be deletes, whose tombstones must stay.
     pub(super) fn deferred_keys(&self) -> impl Iterator<Item = &String> {
-        let is_deferred = |reason: &str| [NOT_IN_SYNC, CONTESTED].contains(&reason);
-        self.refused.iter().filter(move |(_, reason)| is_deferred(reason)).map(|(key, _)| key)
+        self.refused
+            .iter()
+            .filter(|(_, why)| matches!(why, Unsent::Deferred(_)))
+            .map(|(key, _)| key)
     }
 
     fn yield_to_second_writer(&mut self, at: usize) {

@@ -48,7 +48,7 @@ pub(super) struct Runs {
 }
 
 impl Fork {
-    pub(super) fn concerns(&self, local: &Local) -> bool {
+    fn concerns(&self, local: &Local) -> bool {
         local.timestamp <= self.at
     }
 

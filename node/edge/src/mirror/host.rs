@@ -223,6 +223,10 @@ pub enum Incoming {
     Pulled(Entry),
     /// A key of a pushed prefix. It is written unless the key has another version than this by then.
     Returned(Entry, Option<VersionId>),
+    /// The same, and the edge's version is listed as the loser of a conflict.
+    Winning(Entry, Option<VersionId>),
+    /// The hub's version of a key that is about to be pushed. It is listed as the loser, unless the edge has had it.
+    Losing(Entry),
     /// A copy that is no longer pulled. It is deleted under the same condition.
     Evicted(String, Option<VersionId>),
 }

@@ -129,12 +129,22 @@ impl SimulatedHost {
 
     fn apply(&self, copy: Incoming) {
         let world = &mut *self.world.borrow_mut();
-        let is_returned = matches!(copy, Incoming::Returned(..));
+        let is_returned = matches!(copy, Incoming::Returned(..) | Incoming::Winning(..));
         let entry = match copy {
-            Incoming::Returned(Entry { key, .. }, version) | Incoming::Evicted(key, version)
+            Incoming::Returned(Entry { key, .. }, version)
+            | Incoming::Winning(Entry { key, .. }, version)
+            | Incoming::Evicted(key, version)
                 if ![version, None].contains(&self.local(world, &key).version) =>
             {
                 return;
+            }
+            Incoming::Losing(hub) => {
+                return world.edges[self.edge].store.conflicts.extend(hub.content);
+            }
+            Incoming::Winning(hub, _) => {
+                let lost = self.local(world, &hub.key).entry.content;
+                world.edges[self.edge].store.conflicts.extend(lost);
+                hub
             }
             Incoming::Returned(entry, _) => entry,
             Incoming::Evicted(key, _) => Entry { key, ..Entry::default() },

@@ -1,5 +1,6 @@
 //! The mirror under random faults. `KVS_ROUNDS` sets the number of seeds, and `KVS_SEED` the first.
 
+mod conflicts;
 mod copies;
 mod deployments;
 mod host;
@@ -36,6 +37,11 @@ fn assigned_pushes_upload_no_local_key_and_strand_no_write() {
 #[test]
 fn snapshots_and_clones_undo_nothing_at_the_hub() {
     run_seeds(30, &[], copies::trial);
+}
+
+#[test]
+fn every_write_survives_or_is_overwritten_knowingly_or_listed_as_a_conflict() {
+    run_seeds(50, &[], conflicts::trial);
 }
 
 #[test]

@@ -29,6 +29,8 @@ pub(crate) struct Version {
     pub(crate) stamp: u64,
     pub(crate) is_returned: bool,
     pub(crate) origin: usize,
+    /// This write and those that it has replaced.
+    knew: Seen,
     pub(crate) content: Option<Content>,
 }
 
@@ -48,6 +50,8 @@ pub(crate) struct Store {
     /// How far its timestamps are ahead. They never go back, except with the whole store.
     pub(crate) clock_error: i64,
     pub(crate) last_stamp: u64,
+    /// The values that it lists as losers of conflicts.
+    pub(crate) conflicts: Vec<Content>,
 }
 
 impl Store {
@@ -78,8 +82,12 @@ impl Store {
         if node.entry(key).content == content {
             return false;
         }
-        node.versions
-            .insert(key.to_owned(), Version { time, stamp, is_returned: false, origin, content });
+        let mut knew = node.versions.get(key).map(|replaced| replaced.knew).unwrap_or_default();
+        knew[origin] = time;
+        node.versions.insert(
+            key.to_owned(),
+            Version { knew, time, stamp, is_returned: false, origin, content },
+        );
         (node.seen[origin], self.last_stamp) = (time, stamp);
         true
     }
@@ -90,6 +98,17 @@ impl Store {
         }
         let (from, to) = (self.nodes[from].clone(), &mut self.nodes[to]);
         for (key, version) in from.versions {
+            if let Some(own) = to.versions.get(&key).filter(|_| !key.starts_with('_')) {
+                let [loser, winner] =
+                    if own.time < version.time { [own, &version] } else { [&version, own] };
+                self.conflicts.extend(
+                    loser
+                        .content
+                        .iter()
+                        .filter(|_| winner.knew[loser.origin] < loser.time)
+                        .cloned(),
+                );
+            }
             if to.versions.get(&key).is_none_or(|own| own.time < version.time) {
                 to.versions.insert(key, version);
             }

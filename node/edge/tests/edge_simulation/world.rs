@@ -47,6 +47,8 @@ pub(crate) struct World {
     pub(crate) page: usize,
     /// The owner's last write to each key whose fate is certain.
     pub(crate) ledger: BTreeMap<String, Option<Content>>,
+    /// The values that no client has overwritten or deleted knowingly, each with its key.
+    pub(crate) unreplaced: Vec<(String, Content)>,
 }
 
 #[derive(Clone)]
@@ -125,6 +127,9 @@ impl World {
             has_value.then(|| Content { data: time.to_string().into(), ..Content::default() });
         let edge = self.edges.iter_mut().find(|edge| is_within(key, edge.pushed));
         let store = edge.map_or(&mut self.hub, |edge| &mut edge.store);
+        let seen = store.nodes[node % store.nodes.len()].entry(key).content;
+        self.unreplaced.retain(|(_, value)| Some(value) != seen.as_ref());
+        self.unreplaced.extend(content.clone().map(|value| (key.to_owned(), value)));
         if store.write(node % store.nodes.len(), key, content.clone(), time) {
             self.ledger.insert(key.to_owned(), content);
         }
@@ -174,6 +179,7 @@ impl Simulation {
             deployments: Deployments::default(),
             page: [2, 5, 40][random.random_range(..3_usize)],
             ledger: BTreeMap::new(),
+            unreplaced: Vec::new(),
             random,
         };
         let mut simulation = Self { world: Rc::new(world.into()), mirrors: BTreeMap::new() };

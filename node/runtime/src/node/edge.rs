@@ -1,5 +1,6 @@
 //! The node as a part of an edge or of a hub. `kvs-edge` has the mirror's decisions, and `operations/hub.rs` the hub's side.
 
+mod conflicts;
 mod connection;
 mod departure;
 mod guards;

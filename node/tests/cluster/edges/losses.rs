@@ -221,6 +221,21 @@ async fn an_edge_that_goes_back_to_a_snapshot_undoes_nothing_and_keeps_its_new_w
         until_value(&edge.client(), &format!("state/{key}"), text).await;
         until_value(&hub.root, &format!("state/{key}"), text).await;
     }
+    assert!(conflicts(&clock.home).contains(&"state/again 2 3".to_owned()));
+}
+
+/// Each with its key, the value that lost, and the one that won.
+fn conflicts(edge: &Home) -> Vec<String> {
+    let describe = |line: &str| {
+        let one: serde_json::Value = serde_json::from_str(line).unwrap();
+        format!(
+            "{} {} {}",
+            one["key"].as_str().unwrap(),
+            one["lost"]["data"],
+            one["winner"]["data"]
+        )
+    };
+    edge.run(["conflicts", "--json"]).lines().map(describe).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -236,7 +251,8 @@ async fn a_spare_with_the_first_invitation_of_its_shop_resets_no_key() {
     hub.proxy.repair();
     spare.wait_for_value("state/a", "1").await;
     until_value(&hub.root, "state/b", Some("2")).await;
-    until_event(&hub, "theirs are in the history").await;
+    until_event(&hub, "`kvs conflicts` at the edge lists theirs").await;
+    assert_eq!(conflicts(&home), ["state/a 4242 1"]);
     assert_eq!(hub.run("get state/a"), "1\n");
     assert_eq!(home.run(["history", "state/a", "--json"]).lines().count(), 2);
 }

@@ -6,7 +6,10 @@ use std::time::Duration;
 
 use kvs_core::audit::Subject;
 use kvs_core::engine::DiskFault;
-use kvs_core::{Command, ContentType, Key, NodeId, Prefix, RecordId, Timestamp, UnixMillis, Value};
+use kvs_core::{
+    Command, ContentType, Key, NodeId, Prefix, RecordId, Timestamp, UnixMillis, Value, Version,
+    VersionId,
+};
 use kvs_edge::digest::{Fingerprints, ScanLimit};
 use kvs_edge::invitation::{Invitation, hash_secret};
 use kvs_edge::message::{Entry, MAX_KEYS, Profile, Range, Report, Request, Response};
@@ -24,7 +27,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::hidden::Recheck;
-use super::{HubConnection, route, status};
+use super::{HubConnection, conflicts, route, status};
 use crate::database::edges::{EdgeRecord, OwnMirror};
 use crate::node::Node;
 
@@ -86,9 +89,12 @@ impl MirrorHost {
         })
     }
 
+    async fn newest(&self, key: &Key) -> Result<Option<Version>, Fault> {
+        self.node.database.version(&RecordId::value(key.clone())).await.map_err(failed)
+    }
+
     async fn local(&self, key: &Key) -> Result<Local, Fault> {
-        let newest =
-            self.node.database.version(&RecordId::value(key.clone())).await.map_err(failed)?;
+        let newest = self.newest(key).await?;
         Ok(Local {
             entry: mirrored::entry(key, newest.as_ref(), self.passed_time()).map_err(failed)?,
             version: newest.as_ref().map(|version| version.uuid),
@@ -102,9 +108,13 @@ impl MirrorHost {
     async fn prepare(&self, copy: Incoming) -> Result<Vec<Write>, Fault> {
         let is_hidden =
             matches!(copy, Incoming::Pulled(Entry { content: None, written: None, .. }));
+        let winning = if let Incoming::Winning(hub, _) = &copy { Some(hub.clone()) } else { None };
         let (entry, expected) = match copy {
+            Incoming::Losing(hub) => return self.list_loss_of_hub(hub).await,
             Incoming::Pulled(entry) => (entry, None),
-            Incoming::Returned(entry, version) => (entry, Some(version)),
+            Incoming::Returned(entry, version) | Incoming::Winning(entry, version) => {
+                (entry, Some(version))
+            }
             Incoming::Evicted(key, version) => (Entry { key, ..Entry::default() }, Some(version)),
         };
         let (key, settings) =
@@ -119,6 +129,12 @@ impl MirrorHost {
                     Value::plain(kind, bytes)
                 })
             })?;
+        let conflict = match (winning, &command) {
+            (Some(hub), Some(Command::Put { uuid, .. } | Command::Delete { uuid, .. })) => {
+                self.list_own_loss(&key, &hub, *uuid).await?
+            }
+            _ => None,
+        };
         let guarded = |command| match expected {
             Some(version) => Command::Return(version, Box::new(command)),
             None => command,
@@ -127,7 +143,30 @@ impl MirrorHost {
         let mark = (is_hidden && current.written.is_some()).then(|| withdrawal(&key));
         let write = command
             .map(|command| Write { record: RecordId::value(key), command: guarded(command) });
-        Ok(mark.transpose().map_err(failed)?.into_iter().chain(write).collect())
+        Ok(mark.transpose().map_err(failed)?.into_iter().chain(conflict).chain(write).collect())
+    }
+
+    /// `uuid` is the id that the hub's version gets here.
+    async fn list_own_loss(
+        &self,
+        key: &Key,
+        hub: &Entry,
+        uuid: VersionId,
+    ) -> Result<Option<Write>, Fault> {
+        let Some(local) = self.newest(key).await? else { return Ok(None) };
+        let winner = Version { uuid, ..conflicts::as_version(hub, &local)? };
+        conflicts::record(key.clone(), local, &winner).map(Some)
+    }
+
+    async fn list_loss_of_hub(&self, hub: Entry) -> Result<Vec<Write>, Fault> {
+        let key = Key::client(&hub.key).map_err(failed)?;
+        let Some(local) = self.newest(&key).await? else { return Ok(Vec::new()) };
+        let mut lost = conflicts::as_version(&hub, &local)?;
+        // Whatever the hub's clock shows, the loser belongs into the history, and an erasure covers it.
+        lost.timestamp = lost.timestamp.min(local.timestamp.before());
+        let record = conflicts::record(key.clone(), lost, &local)?;
+        let was_seen = self.view(move |view| conflicts::was_seen(view, &key, &hub)).await?;
+        Ok(if was_seen { Vec::new() } else { vec![record] })
     }
 
     /// The writes that save the state, the session and the journal.

@@ -1,0 +1,80 @@
+//! Disks go back or are replaced while writes are pending, among all other faults. Either version may then win, but none vanishes.
+
+use kvs_edge::message::Content;
+
+use crate::store::Store;
+use crate::world::{Edge, Simulation, World};
+
+pub(crate) fn trial(seed: u64) {
+    let mut simulation = Simulation::new(seed);
+    let keys = 2 + simulation.world().below(20);
+    for _ in 0..4 {
+        run(&mut simulation, keys);
+        let at = simulation.world().below(2);
+        let (snapshot, backup) = {
+            let world = simulation.world();
+            (world.edges[at].clone(), world.hub.nodes[0].clone())
+        };
+        run(&mut simulation, keys);
+        let mut world = simulation.world();
+        world.deliver_late();
+        let (choice, now) = (world.below(5), world.tick());
+        // A node of the hub that lacks the old disk's last pushes cannot tell the edge of them: see docs/limitations.md.
+        world.hub.converge(now);
+        check(&mut world);
+        match choice {
+            0 => world.hub.restore(&backup, now),
+            1 | 2 => world.edges[at] = snapshot,
+            _ => {
+                world.edges[at] = Edge {
+                    is_spare: choice == 3,
+                    ..Edge::new(snapshot.store.nodes.len(), snapshot.pushed)
+                }
+            }
+        }
+        let _lost_with_the_disk = take_missing(&mut world);
+        drop(world);
+        simulation.boot(at);
+    }
+    run(&mut simulation, keys);
+    simulation.world().ledger.clear();
+    simulation.repair();
+    check(&mut simulation.world());
+}
+
+fn run(simulation: &mut Simulation, keys: usize) {
+    let steps = simulation.world().below(300);
+    for _ in 0..steps {
+        crate::act(simulation, keys);
+        simulation.advance(200);
+    }
+}
+
+fn check(world: &mut World) {
+    assert_eq!(take_missing(world), [], "these writes were discarded silently");
+}
+
+/// Stops tracking the values that are listed as conflicts, and returns those that no store has any more.
+fn take_missing(world: &mut World) -> Vec<(String, Content)> {
+    let stores = || world.edges.iter().map(|edge| &edge.store).chain([&world.hub]);
+    let is_pushed = |key: &str| key.starts_with("shops/");
+    world.unreplaced.retain(|(key, value)| {
+        is_pushed(key) && !stores().any(|store| store.conflicts.contains(value))
+    });
+    let has = |store: &Store, (key, value): &(String, Content)| {
+        store.nodes.iter().any(|node| node.entry(key).content.as_ref() == Some(value))
+    };
+    world.unreplaced.extract_if(.., |write| !stores().any(|store| has(store, write))).collect()
+}
+
+#[test]
+fn an_edge_without_a_second_writer_lists_no_conflict() {
+    for seed in 0..10 {
+        let mut simulation = Simulation::new(seed);
+        simulation.world().hub = Store::new(1);
+        simulation.repair();
+        (0..4).for_each(|_| run(&mut simulation, 5));
+        simulation.repair();
+        assert_eq!(simulation.world().edges[0].store.conflicts, []);
+    }
+}
