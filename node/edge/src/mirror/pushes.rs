@@ -17,7 +17,8 @@ use crate::message::{Entry, Outcome, Push, Request, Response, Welcome};
 use crate::receipt::{PushId, Receipt, Ticket};
 use crate::status::Direction;
 
-const WENT_BACK: &str = "this edge went back to an earlier state of its disk: later values of pushed keys return from the hub";
+const WENT_BACK: &str = "this edge went back to an earlier state of its disk, or another device has pushed under its name: \
+                         later values of pushed keys return from the hub";
 /// No push is on its way for longer.
 const LATE_PUSH: Duration = Duration::from_hours(1);
 /// For how long after its last push a clone is an error.

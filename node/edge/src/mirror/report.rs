@@ -11,13 +11,13 @@ use crate::stamp;
 use crate::status::{CopyState, Direction, REPORT_INTERVAL};
 
 const MAX_CLOCK_DIFFERENCE: Duration = Duration::from_mins(5);
-/// Between reports while the clocks differ, so that the status shows their correction soon.
-const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(20);
+/// Between reports while the clocks differ or another store has the name, so that the end of that is noticed soon.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(20);
 /// The least time between reports that ask for an assignment, since nodes of the hub may disagree about it.
 const ASSIGNMENT_INTERVAL: Duration = Duration::from_secs(1);
 const REPLACED: &str = "another store has joined under this name, so this one only pulls; give each store a \
                         name of its own, or run `kvs edge leave`, empty the pulled prefixes, and join again to \
-                        take the name back";
+                        take the name back, which turns unsent changes into conflicts";
 
 /// The last report that the hub has accepted.
 #[derive(Debug)]
@@ -88,7 +88,8 @@ impl<H: Host> Mirror<H> {
         // Only after the first, since a hub that cannot save reports would repeat its news without end.
         let has_news = is_first && status.events != report.events;
         let is_clock_wrong = now.since(hub.time).max(hub.time.since(now)) > MAX_CLOCK_DIFFERENCE;
-        let interval = if is_clock_wrong { CLOCK_CHECK_INTERVAL } else { REPORT_INTERVAL };
+        let interval =
+            if is_clock_wrong || hub.is_replaced { RECHECK_INTERVAL } else { REPORT_INTERVAL };
         self.reported = Some(Reported {
             due: if has_news { uptime } else { uptime + interval },
             sent: uptime,

@@ -41,7 +41,7 @@ impl Change<'_> {
         }
         if let Some(name) = self.former_name() {
             output::notice(format_args!(
-                "the hub lists {name} until you delete that user there; if writes of it were unsent, `kvs edge status` says so"
+                "the hub lists {name} until you delete that user there, which locks out any other device of that name; if writes of it were unsent, `kvs edge status` says so"
             ));
         }
         Ok(())

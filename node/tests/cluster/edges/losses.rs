@@ -319,3 +319,40 @@ async fn the_secret_of_an_earlier_invitation_ends_for_good_and_logins_share_a_to
     let _third = start_edge(&hub.site.home(4, &files[1])).await;
     assert_eq!(hub.root.tokens(Some("cache")).await.unwrap().len(), tokens);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_edge_gets_its_name_back_once_the_device_that_took_it_has_its_own() {
+    let hub = Hub::start("").await;
+    let (home, shop) = hub.shop("").await;
+    shop.stop().await;
+    let file = hub.site.path("other.edge");
+    fs::copy(hub.home.folder().join("invitation"), &file).unwrap();
+    let _other = start_edge(&hub.site.home(3, &format!("edge_file: {}\n", file.display()))).await;
+    let shop = home.start_ready().await;
+    shop.put("state/a", "2").await;
+    hub.until_listed(|edge| {
+        edge.state == "failing"
+            && edge.error.as_ref().is_some_and(|error| error.contains("cannot push"))
+    })
+    .await;
+
+    fs::write(&file, hub.run("edge invite other --pull catalog")).unwrap();
+    hub.until_listed(|edge| edge.name == "other" && edge.state != "invited").await;
+    shop.stop().await;
+    let _shop = home.start();
+    until_value(&hub.root, "state/a", Some("2")).await;
+    hub.until_listed(|edge| edge.name == "shop" && edge.state == "ok").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_delete_that_a_join_undoes_is_listed_as_a_conflict() {
+    let hub = Hub::start("").await;
+    hub.shop("").await.1.stop().await;
+    let home = hub.site.home(3, "");
+    let store = home.start_ready().await;
+    store.put("state/a", "1").await;
+    store.delete("state/a").await;
+    store.stop().await;
+    let _edge = start_edge(&home.with_settings(&hub.invite(SHOP))).await;
+    assert_eq!(conflicts(&home), ["state/a null 1"]);
+}

@@ -23,11 +23,13 @@ pub(crate) async fn accept(edge: &InvitedCaller<'_>, mut report: Report) -> Resu
     let _turn = edge.turn().await;
     let (machine, known) = (edge.terms.grant.shared.then(|| report.machine.clone()), report.known);
     let last = edge.last_report(machine.as_ref());
-    let mut welcome = greet(edge, &report, last.as_ref().map(|last| &last.report))?;
+    let mut welcome = greet(edge, &report, last.as_ref())?;
     report.contact = Some(welcome.contact);
     // Edges can still pull from a node whose writes others would refuse.
     if context.node.check_writable().is_ok() {
-        if !welcome.is_replaced && (last.is_some() || has_room(edge)) {
+        if welcome.is_replaced {
+            super::save(context, &[EdgeRecord::Displaced(edge.user, report.into())]).await?;
+        } else if last.is_some() || has_room(edge) {
             let stored = complete(edge, report, last);
             welcome.lacks_profile = known.is_some() && stored.report.profile.is_none();
             let mut records = consequences(edge, &stored.report);
@@ -54,7 +56,7 @@ pub(crate) async fn accept(edge: &InvitedCaller<'_>, mut report: Report) -> Resu
 fn greet(
     edge: &InvitedCaller<'_>,
     report: &Report,
-    last: Option<&Report>,
+    last: Option<&Received>,
 ) -> Result<Welcome, Error> {
     let (node, database, earlier) = (&edge.context.node, edge.context.database(), report.contact);
     if earlier.is_some_and(|earlier| !database.edges().is_edge(earlier.user)) {
@@ -62,9 +64,15 @@ fn greet(
     }
     let under_this_name = earlier.filter(|earlier| earlier.user == edge.user);
     let joined = under_this_name.map_or(database.times().timestamp, |earlier| earlier.joined);
-    let other = last.filter(|last| !edge.terms.grant.shared && last.store != report.store);
-    let is_replaced =
-        other.and_then(|other| other.contact).is_some_and(|other| other.joined > joined);
+    let other = last.filter(|last| !edge.terms.grant.shared && last.report.store != report.store);
+    // A device that was given the wrong invitation frees the name when it joins with its own.
+    let is_replaced = other.is_some_and(|Received { report, at, .. }| {
+        report.contact.is_some_and(|other| other.joined > joined)
+            && !database
+                .edges()
+                .read()
+                .is_some_and(|known| known.has_reported_since(&report.store, *at))
+    });
     let limits = &database.settings().limits;
     Ok(Welcome {
         contact: Contact { user: edge.user, node: database.identity().node, joined },
@@ -72,7 +80,7 @@ fn greet(
         // The request has the value in base64.
         max_value: limits.value_size.as_len().min(limits.batch_size.as_len() / 3 * 2),
         is_restored: earlier.is_some_and(|earlier| !node.knows_member(earlier.node)),
-        replaces: other.filter(|_| !is_replaced).map(|other| other.machine.clone()),
+        replaces: other.filter(|_| !is_replaced).map(|other| other.report.machine.clone()),
         is_replaced,
         token: None,
         received: None,

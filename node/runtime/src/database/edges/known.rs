@@ -12,7 +12,7 @@ use kvs_edge::message::{Known, Profile, Report};
 use kvs_edge::mirror::{Journals, State};
 use kvs_edge::receipt::Receipt;
 use kvs_edge::stamp;
-use kvs_edge::status::Direction;
+use kvs_edge::status::{Direction, SILENT_AFTER};
 use tokio::sync::Mutex;
 
 use super::record::SHARED_REPORT_LIFETIME;
@@ -45,6 +45,8 @@ pub struct KnownEdges {
     /// The users that were granted each pushed prefix, deleted ones included.
     pub pushers: HashMap<String, Vec<UserId>>,
     pub reports: BTreeMap<UserId, BTreeMap<Option<String>, Received>>,
+    /// [`EdgeRecord::Displaced`], with its timestamp.
+    displaced: BTreeMap<UserId, (Box<Report>, UnixMillis)>,
 }
 
 #[derive(Clone, Debug)]
@@ -99,6 +101,21 @@ impl KnownEdges {
         invited.chain(state.into_iter().flat_map(State::awaited)).map(String::as_str)
     }
 
+    /// Whether a store has reported under any name after this timestamp.
+    pub fn has_reported_since(&self, store: &str, after: UnixMillis) -> bool {
+        self.reports
+            .values()
+            .flat_map(BTreeMap::values)
+            .any(|last| last.at > after && last.report.store == store)
+    }
+
+    /// The machine of a second store that still reports under this name, and may not push.
+    pub fn displaced(&self, user: UserId, now: UnixMillis) -> Option<&str> {
+        let (report, at) = self.displaced.get(&user)?;
+        (now.since(*at) < SILENT_AFTER && !self.has_reported_since(&report.store, *at))
+            .then_some(&report.machine)
+    }
+
     pub fn has_authority(&self, pem: &str) -> bool {
         self.authorities.contains_key(&authority_id(pem))
     }
@@ -137,6 +154,9 @@ impl KnownEdges {
             }
             EdgeRecord::Report(user, machine, stored) => {
                 self.add_report(user, machine, *stored, version);
+            }
+            EdgeRecord::Displaced(user, report) => {
+                drop(self.displaced.insert(user, (report, version.timestamp.millis())));
             }
             EdgeRecord::Receipt(user, receipt) => drop(self.receipts.insert(user, receipt)),
             EdgeRecord::Secret(user, secret) => drop(self.secrets.insert(user, secret)),

@@ -38,6 +38,8 @@ pub enum EdgeRecord {
     Authority(String),
     /// With the name of the machine if the invitation is shared.
     Report(UserId, Option<String>, Box<StoredReport>),
+    /// The last report of a store that may not push, since another one has taken its name.
+    Displaced(UserId, Box<Report>),
     Receipt(UserId, Receipt),
     /// The secret that the edge uses.
     Secret(UserId, Secret),
@@ -86,6 +88,7 @@ impl EdgeRecord {
             Self::Report(user, Some(machine), _) => {
                 format!("{user}/{}", &blake3::hash(machine.as_bytes()).to_hex()[..32])
             }
+            Self::Displaced(user, _) => format!("{user}/displaced"),
             Self::Receipt(user, _) => format!("{user}/receipt"),
             Self::Secret(user, _) => format!("{user}/secret"),
             Self::Drained(user, _) => format!("{user}/drained"),

@@ -26,6 +26,8 @@ pub struct ListedEdge<'a> {
     pub user: &'a User,
     pub terms: &'a Terms,
     pub last: Option<&'a Received>,
+    /// The machine of a second store with this name.
+    displaced: Option<&'a str>,
     now: Now,
 }
 
@@ -79,6 +81,7 @@ impl Node {
         let (directory, now) = (self.database.authenticator().directory(), self.database.times());
         for user in directory.users(now.time) {
             let Some(terms) = known.terms.get(&user.id) else { continue };
+            let displaced = known.displaced(user.id, now.timestamp);
             let reports = known.reports.get(&user.id).into_iter().flatten();
             let reports = reports
                 .filter(|(machine, _)| machine.is_some() == terms.grant.shared)
@@ -87,9 +90,17 @@ impl Node {
             let mut valid = reports.clone().filter(|last| last.is_valid(now.safe)).peekable();
             if valid.peek().is_none() {
                 // The last machine of a shared invitation stays silent.
-                visit(ListedEdge { user, terms, last: reports.max_by_key(|last| last.at), now });
+                visit(ListedEdge {
+                    user,
+                    terms,
+                    last: reports.max_by_key(|last| last.at),
+                    displaced,
+                    now,
+                });
             }
-            valid.for_each(|last| visit(ListedEdge { user, terms, last: Some(last), now }));
+            valid.for_each(|last| {
+                visit(ListedEdge { user, terms, last: Some(last), displaced, now });
+            });
         }
     }
 }
@@ -123,7 +134,13 @@ pub(super) fn prefixes(status: &EdgeStatus, direction: Direction) -> Vec<Prefix>
 }
 
 fn describe(edge: &ListedEdge<'_>) -> Edge {
-    let ListedEdge { user, terms, last, now } = *edge;
+    let ListedEdge { user, terms, last, displaced, now } = *edge;
+    let second_store = edge.clone_error().map(str::to_owned).or(displaced.map(|machine| {
+        format!(
+            "an earlier store of this name, on {machine}, has reported within eleven minutes, and cannot push its writes; \
+             stop it if it was replaced, or join one of the two under a name of its own"
+        )
+    }));
     let (grant, time) = (&terms.grant, |at| now.time_of(Timestamp::at(at)).0);
     let profile = last.and_then(|last| last.report.profile.as_ref());
     let is_outdated =
@@ -134,7 +151,7 @@ fn describe(edge: &ListedEdge<'_>) -> Edge {
         _ if user.disabled => "disabled",
         None => "invited",
         Some(_) if edge.is_silent() => "silent",
-        Some(last) if last.report.error.is_some() || edge.clone_error().is_some() => "failing",
+        Some(last) if last.report.error.is_some() || second_store.is_some() => "failing",
         Some(_) if is_outdated => "updating",
         Some(_) => "ok",
     };
@@ -147,7 +164,7 @@ fn describe(edge: &ListedEdge<'_>) -> Edge {
         push: grant.push.clone(),
         last_contact: last.map(|last| time(last.at)),
         pending_writes: report.pending_writes,
-        error: report.error.or_else(|| edge.clone_error().map(str::to_owned)),
+        error: report.error.or(second_store),
         events: report.events,
         version: version.or_else(|| profile?.version.clone()),
         mirrored: profile.map(mirrored),
