@@ -38,6 +38,15 @@ enum Progress {
     Compared,
 }
 
+/// The differences in the first part of a range.
+struct Page {
+    keys: Vec<String>,
+    /// Whether the hub lacks any of these keys.
+    has_deletes: bool,
+    /// Where the page ends, unless it is the last one.
+    last: Option<String>,
+}
+
 impl Phase {
     pub(super) fn is_followed(&self) -> bool {
         self.progress != Progress::Suspended
@@ -101,6 +110,10 @@ impl<H: Host> Mirror<H> {
             if is_running || next.due > self.host.uptime() {
                 continue;
             }
+            if self.would_fetch_in_vain(at).await {
+                self.phases[at].next.increase(LONGEST_RETRY, &mut self.host);
+                continue;
+            }
             let mirrored = &self.state.status.prefixes[at];
             let is_claimed = mirrored.state != CopyState::Occupied;
             if !is_claimed && self.host.has_pusher(&mirrored.prefix) {
@@ -114,6 +127,27 @@ impl<H: Host> Mirror<H> {
             }
         }
         Ok(())
+    }
+
+    /// Whether a paused prefix lacks only values, for which there is no room. Deletes may be what frees the disk.
+    async fn would_fetch_in_vain(&mut self, at: usize) -> bool {
+        let mirrored = &self.state.status.prefixes[at];
+        let is_paused = mirrored.error.is_some() && !self.phases[at].is_followed();
+        if !is_paused || mirrored.direction == Direction::Push || self.host.has_room() {
+            return false;
+        }
+        let (mut range, mut lacks_values) = (Range::whole(&mirrored.prefix), false);
+        // The comparison itself reports a fault.
+        while let Ok(Page { keys, has_deletes: false, last }) =
+            self.find_differences(range.clone()).await
+        {
+            lacks_values |= !keys.is_empty();
+            if last.is_none() {
+                return lacks_values;
+            }
+            range.after = last;
+        }
+        false
     }
 
     /// Compares the next page of each prefix that is being compared. Returns whether there was one.
@@ -170,7 +204,7 @@ impl<H: Host> Mirror<H> {
         }
     }
 
-    async fn compare(&mut self, at: usize, mut range: Range) -> Result<(), Fault> {
+    async fn find_differences(&mut self, mut range: Range) -> Result<Page, Fault> {
         let mut own = self.scan(&range).await?;
         range.last.clone_from(&own.cut_at);
         let digest = own.digest();
@@ -183,7 +217,14 @@ impl<H: Host> Mirror<H> {
             own = self.scan(&range).await?;
         }
         let last = own.cut_at.take().or(range.last);
-        self.copy(&own.differing_keys(&digest, &hub), &BTreeMap::new()).await?;
+        let keys = own.differing_keys(&digest, &hub);
+        let has_deletes = keys.iter().any(|key| !hub.found.hashes.contains_key(key));
+        Ok(Page { keys, has_deletes, last })
+    }
+
+    async fn compare(&mut self, at: usize, range: Range) -> Result<(), Fault> {
+        let Page { keys, last, .. } = self.find_differences(range).await?;
+        self.copy(&keys, &BTreeMap::new()).await?;
         let is_pulled = self.state.status.prefixes[at].direction == Direction::Pull;
         match &mut self.phases[at].progress {
             Progress::Suspended => {}

@@ -74,7 +74,12 @@ pub trait Host {
     /// Saves the state and writes the pulled entries that differ, all in one commit or not at all.
     async fn write_atomic(&mut self, state: &State, pulled: Vec<Entry>) -> Result<(), Fault>;
 
-    /// Whether the disk has no room for new values.
+    /// Whether the disk has room for new values now.
+    fn has_room(&self) -> bool {
+        true
+    }
+
+    /// Whether a lack of room explains the last refusal.
     fn is_full(&self) -> bool {
         false
     }

@@ -190,7 +190,8 @@ impl SimulatedHost {
     }
 
     fn check_writable(&self, entry: &Entry) -> Result<(), Fault> {
-        let is_refused = self.world.borrow().unwritable.as_ref() == Some(&entry.key);
+        let is_refused = self.world.borrow().unwritable.as_ref() == Some(&entry.key)
+            || self.is_full() && entry.content.is_some();
         if is_refused { Err(Fault::Refused("the store refuses a key".to_owned())) } else { Ok(()) }
     }
 }
@@ -325,6 +326,14 @@ impl Host for SimulatedHost {
         self.world.borrow_mut().inspect(self.edge);
         pass().await;
         Ok(())
+    }
+
+    fn has_room(&self) -> bool {
+        !self.world.borrow().is_edge_full
+    }
+
+    fn is_full(&self) -> bool {
+        !self.has_room()
     }
 
     fn is_in_sync(&self) -> bool {

@@ -37,6 +37,7 @@ impl World {
             }
             Request::Read(keys) => {
                 self.check(&keys[0])?;
+                self.reads += 1;
                 Response::Read(keys.iter().take(self.page).map(|key| node.entry(key)).collect())
             }
             Request::Write(push) => self.write(at, edge, push)?,

@@ -309,3 +309,18 @@ fn a_spare_or_a_snapshot_that_reaches_a_lagging_node_undoes_nothing_after_the_pa
         });
     }
 }
+
+#[test]
+fn a_full_edge_fetches_no_value_again_and_still_gets_deletes() {
+    play(|simulation| {
+        simulation.world().is_edge_full = true;
+        simulation.world().change("catalog/large", true);
+        let reads = simulation.world().reads;
+        simulation.settle();
+        assert_eq!(simulation.world().reads, reads);
+        simulation.world().change(PRICE, false);
+        simulation.settle();
+        assert_eq!(simulation.world().edges[0].store.nodes[0].entry(PRICE).content, None);
+        simulation.world().is_edge_full = false;
+    });
+}

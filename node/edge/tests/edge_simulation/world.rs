@@ -34,6 +34,9 @@ pub(crate) struct World {
     /// The share of requests that fail, before or after the hub has them.
     pub(crate) loss: f64,
     pub(crate) is_busy: bool,
+    pub(crate) is_edge_full: bool,
+    /// How often an edge has asked for values.
+    pub(crate) reads: usize,
     /// What the next list of changes that has a key reports as the latest timestamp. A real node reads that first.
     pub(crate) outdated_timestamp: Option<u64>,
     /// Pushes that have timed out, and still arrive, each with its edge.
@@ -172,6 +175,8 @@ impl Simulation {
             edges: vec![Edge::new(1, PUSHED[0]), Edge::new(random.random_range(1..=3), PUSHED[1])],
             loss: 0.0,
             is_busy: false,
+            is_edge_full: false,
+            reads: 0,
             outdated_timestamp: None,
             late: Vec::new(),
             forbidden: None,

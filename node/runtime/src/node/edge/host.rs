@@ -119,7 +119,7 @@ impl MirrorHost {
         };
         let (key, settings) =
             (Key::client(&entry.key).map_err(failed)?, self.node.database.settings());
-        let current = self.local(&key).await?.entry;
+        let Local { entry: current, version, .. } = self.local(&key).await?;
         let command =
             mirrored::command(&current, entry.content, self.passed_time(), |kind, bytes| {
                 let kind = ContentType::parse(kind).map_err(failed)?;
@@ -129,7 +129,7 @@ impl MirrorHost {
                     Value::plain(kind, bytes)
                 })
             })?;
-        let conflict = match (winning, &command) {
+        let conflict = match (winning.filter(|_| expected == Some(version)), &command) {
             (Some(hub), Some(Command::Put { uuid, .. } | Command::Delete { uuid, .. })) => {
                 self.list_own_loss(&key, &hub, *uuid).await?
             }
@@ -356,8 +356,12 @@ impl Host for MirrorHost {
         Ok(())
     }
 
+    fn has_room(&self) -> bool {
+        self.node.database.disk().fault != Some(DiskFault::Full)
+    }
+
     fn is_full(&self) -> bool {
-        self.has_lacked_space || self.node.database.disk().fault == Some(DiskFault::Full)
+        self.has_lacked_space || !self.has_room()
     }
 
     fn is_in_sync(&self) -> bool {
