@@ -27,7 +27,9 @@ pub struct Key(String);
 
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum KeyError {
-    #[error("the key is empty; it has 1 to {MAX_SEGMENTS} segments separated by '/'")]
+    #[error(
+        "the key is empty; it has 1 to {MAX_SEGMENTS} segments separated by '/'; `kvs ls` and `GET /kv/_ls` list the keys"
+    )]
     Empty,
     #[error("the key has {0} bytes; at most {MAX_BYTES} are allowed")]
     TooLong(usize),

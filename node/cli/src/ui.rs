@@ -40,8 +40,10 @@ impl Ui {
             "The console is at {url}\nIts token, valid until this command ends: {token}"
         ))?;
         let page = if self.no_browser { None } else { Some(console.open_browser()) };
-        if let Some(Err(error)) = &page {
-            output::notice(format_args!("no browser could be opened: {error}"));
+        if let Some(Err(_)) = &page {
+            output::notice(
+                "no browser could be opened: open the address above, and sign in with that token",
+            );
         }
         tokio::select! {
             ended = console.serve() => Ok(ended?),

@@ -120,14 +120,31 @@ fn file_for(named: &Path) -> PathBuf {
     if named.extension().is_some() { named.to_owned() } else { named.with_extension("yaml") }
 }
 
+/// Files such as `node1.yaml` and `node2.yaml` are the usual way to try a cluster on one machine.
+fn how_to_write(named: &Path) -> String {
+    let (file, stem) = (file_for(named), named.file_stem().unwrap_or_default().to_string_lossy());
+    let number = stem
+        .rsplit(|c: char| !c.is_ascii_digit())
+        .next()
+        .and_then(|digits| digits.parse::<u16>().ok());
+    match number {
+        Some(number @ 2..=9) => format!(
+            "`printf 'port: {}\\ndata_dir: data{number}\\nseed_nodes: [127.0.0.1:8080]\\n' > {}` writes one for a node \
+             that joins the one at port 8080 of this machine",
+            8079 + number,
+            file.display()
+        ),
+        _ => format!("`echo 'port: 8080' > {}` writes one", file.display()),
+    }
+}
+
 /// Why the configuration cannot be loaded.
 #[derive(Debug, Error)]
 pub enum LoadError {
     #[error(
-        "there is no configuration {path}; `echo 'port: 8080' > {file}` writes one. Add only the settings \
-         that you change; `kvs config default` describes them",
+        "there is no configuration {path}; {hint}. Add only the settings that you change; `kvs config default` describes them",
         path = .0.display(),
-        file = file_for(.0).display()
+        hint = how_to_write(.0)
     )]
     Absent(PathBuf),
     #[error("cannot read the configuration {path}", path = .path.display())]

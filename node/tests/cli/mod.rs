@@ -12,6 +12,7 @@ mod deploy;
 #[cfg(target_os = "linux")]
 mod edge_memory;
 mod edges;
+mod first_steps;
 mod growth;
 mod hidden_keys;
 mod images;

@@ -16,10 +16,12 @@ use thiserror::Error;
 
 use super::{ClientAddress, Context, Error};
 
+const SEND_TOKEN: &str = "send `Authorization: Bearer TOKEN`; on the machine of the node, `kvs token create --root` prints a token";
+
 /// Why a caller may not do something.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Denial {
-    #[error("this requires credentials: send `Authorization: Bearer TOKEN`")]
+    #[error("this requires credentials: {SEND_TOKEN}")]
     MissingCredentials,
     #[error("the header authorization must be `Bearer TOKEN` and be sent only once")]
     MalformedCredentials,
@@ -98,9 +100,7 @@ impl Denial {
 
 fn describe_rule(reason: &Reason) -> String {
     if matches!(reason, Reason::NeverAnonymous(_) | Reason::AnonymousOff(_)) {
-        return format!(
-            "{reason}, so this requires credentials: send `Authorization: Bearer TOKEN`"
-        );
+        return format!("{reason}, so this requires credentials: {SEND_TOKEN}");
     }
     reason.to_string()
 }

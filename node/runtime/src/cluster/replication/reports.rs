@@ -51,7 +51,7 @@ const fn describe(phase: Phase) -> &'static str {
     match phase {
         Phase::Uninitialized => "this node is empty and waits to be admitted to its cluster",
         Phase::Bootstrapping => "this node is a member: initial sync has started",
-        Phase::Syncing => "this node has data: syncing recent changes with its peers",
+        Phase::Syncing => "this node is a member: syncing with the others, if there are any",
         Phase::Serving => "this node has synced with all reachable members: serving",
     }
 }

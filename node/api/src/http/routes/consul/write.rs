@@ -13,6 +13,7 @@ use kvs_storage::records::Revision;
 
 use super::error::LOCKS;
 use super::{ConsulError, check_parameters};
+use crate::http::handler::json_body::refuse_encoded;
 use crate::http::handler::query::Query;
 use crate::http::handler::{acks, response};
 use crate::http::{Call, HandlerResult, Problem};
@@ -29,6 +30,7 @@ pub(crate) async fn put(mut call: Call, path: KeyPath) -> HandlerResult {
     if call.query.take("acquire").is_some() || call.query.take("release").is_some() {
         return Err(LOCKS.into());
     }
+    refuse_encoded(&call)?;
     let flags = call.query.take_number("flags")?.unwrap_or_default();
     let cas = take_cas(&call.context.node, &mut call.query)?;
     let key = match path.key() {
