@@ -13,6 +13,7 @@ mod archive;
 mod catalog;
 mod create;
 pub mod image;
+mod loose;
 mod manifest;
 mod name;
 mod restore;
@@ -24,6 +25,7 @@ mod timetable;
 mod unpacked;
 
 use std::fmt;
+use std::io::Read;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -40,6 +42,7 @@ pub use archive::{DamageError, Progress};
 pub use catalog::{CatalogError, Found, find, unpack};
 pub use create::{CreateError, create_in};
 use kvs_system::time::monotonic;
+pub use loose::{LooseArchive, LooseError};
 pub use manifest::{Manifest, ManifestError};
 pub use name::BackupName;
 pub use restore::{
@@ -144,6 +147,15 @@ impl Backups {
     /// Lists the backups. Blocks.
     pub fn find(&self) -> Result<Vec<Found>, BackupStorageError> {
         catalog::find(&*self.storage)
+    }
+
+    /// The archive of a backup and its size, if it exists. Blocks.
+    pub fn open_archive(
+        &self,
+        name: &BackupName,
+    ) -> Result<Option<(impl Read + Send + use<>, u64)>, BackupStorageError> {
+        let found = self.storage.list()?.into_iter().find(|stored| stored.file == name.archive());
+        found.map(|stored| Ok((self.storage.open(&stored.file)?, stored.size))).transpose()
     }
 
     /// Deletes a backup, and returns whether it existed. Blocks.

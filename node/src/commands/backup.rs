@@ -1,5 +1,6 @@
 //! `kvs backup`.
 
+mod download;
 mod offline;
 
 use std::time::Duration;
@@ -42,6 +43,7 @@ Example:
     Create(OnNode),
     /// List the backups in the target of the node
     List(OnNode),
+    Download(download::Download),
     /// Delete a backup
     Delete(Delete),
     /// Show the schedule, the progress and the last results
@@ -70,6 +72,7 @@ impl Backup {
         match self.action {
             Action::Create(OnNode { remote }) => block_on(create(&remote, environment)),
             Action::List(OnNode { remote }) => block_on(list(&remote, environment)),
+            Action::Download(download) => block_on(download.run(environment)),
             Action::Delete(delete) => block_on(delete.run(environment)),
             Action::Status(OnNode { remote }) => block_on(print_status(&remote, environment)),
             Action::Verify(verify) => verify.run(),

@@ -117,11 +117,42 @@ fn incomplete_and_missing_backups_are_refused_in_one_line() {
     one_line(&none, ["notes.txt is not a backup", "NAME.tar.zst"]);
     let absent = "x/kvs-0123456789ab-20231114T221320000Z.tar.zst";
     let refused = machine.kvs(["backup", "verify", absent]).assert().code(1);
-    one_line(&refused, ["there is no kvs-0123456789ab-20231114T221320000Z.manifest.json"]);
+    one_line(&refused, ["there is no kvs-0123456789ab-20231114T221320000Z.tar.zst"]);
     let s3 = "s3://bucket/kvs-0123456789ab-20231114T221320000Z.tar.zst";
     let mut verify = machine.kvs(["backup", "verify", s3]);
     let refused = verify.env_remove("AWS_ACCESS_KEY_ID").assert().code(1);
     one_line(&refused, ["there is no key for s3://bucket", "AWS_ACCESS_KEY_ID"]);
     let delete = machine.kvs(["backup", "delete", "x", "--server", &url]).assert().code(1);
     one_line(&delete, ["there is no backup"]);
+}
+
+#[test]
+fn a_downloaded_backup_is_restored_under_any_name_unless_it_is_damaged() {
+    let machine = Machine::new();
+    let url = machine.start("node1");
+    import(&machine, &url, 100, 9_000);
+    let original = create(&machine, &url, "data-node1");
+    let download = [
+        "backup",
+        "download",
+        original.rsplit('/').next().unwrap(),
+        "my backup (1)",
+        "--server",
+        &url,
+    ];
+    machine.run(download);
+    one_line(&machine.kvs(download).assert().code(1), ["exists already"]);
+    machine.run(["backup", "restore", "my backup (1)", "--data-dir", "data-node2"]);
+    assert_eq!(export(&machine, &machine.start("node2")), export(&machine, &url));
+
+    let whole = std::fs::read(machine.path("my backup (1)")).unwrap();
+    let mut flipped = whole.clone();
+    flipped[whole.len() / 2] ^= 1;
+    for bytes in [&flipped, &whole[..whole.len() - 1], b"<html>", b""] {
+        std::fs::write(machine.path("damaged"), bytes).unwrap();
+        one_line(
+            &machine.kvs(["backup", "verify", "damaged"]).assert().code(1),
+            ["is not a backup"],
+        );
+    }
 }

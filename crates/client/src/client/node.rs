@@ -3,8 +3,10 @@
 //! With authentication, changes require an administrative scope. Without, nodes accept changes of the cluster only from their
 //! own machine.
 
+use bytes::Bytes;
+use futures_util::stream::{self, BoxStream};
 use reqwest::header::CONTENT_TYPE;
-use reqwest::{Method, RequestBuilder, StatusCode};
+use reqwest::{Method, RequestBuilder, Response, StatusCode, Url};
 
 use super::{Client, add_parameter, failure, with_json};
 use crate::{
@@ -229,13 +231,32 @@ impl Client {
         self.call(self.request(Method::POST, self.route("api/backups"))).await
     }
 
+    /// Reads the archive of a backup, part by part.
+    pub async fn download_backup(
+        &self,
+        name: &str,
+    ) -> Result<BoxStream<'static, Result<Bytes, ClientError>>, ClientError> {
+        let response = self.send(self.request(Method::GET, self.backup_url(name))).await?;
+        let next = |(mut response, base): (Response, Url)| async move {
+            match response.chunk().await {
+                Ok(chunk) => Ok(chunk.map(|chunk| (chunk, (response, base)))),
+                Err(error) => Err(ClientError::transport(base, error)),
+            }
+        };
+        Ok(Box::pin(stream::try_unfold((response, self.base.clone()), next)))
+    }
+
     /// Deletes a backup.
     pub async fn delete_backup(&self, name: &str) -> Result<(), ClientError> {
+        self.send(self.request(Method::DELETE, self.backup_url(name))).await.map(drop)
+    }
+
+    fn backup_url(&self, name: &str) -> Url {
         let mut url = self.route("api/backups");
         if let Ok(mut path) = url.path_segments_mut() {
             path.push(name);
         }
-        self.send(self.request(Method::DELETE, url)).await.map(drop)
+        url
     }
 
     /// Returns the progress of the current backup and the results of the last ones.

@@ -313,6 +313,9 @@ pub static ROUTES: &[Route] = &[
     Route::post("create_backup", "/api/backups", Endpoint::Plain(&backups::create))
         .access(Access::Admin(Right::CreateBackups))
         .describe(backups::describe_create),
+    Route::get("download_backup", "/api/backups/{name}", Endpoint::Name(&backups::download))
+        .access(Access::Admin(Right::DownloadBackups))
+        .describe(backups::describe_download),
     Route::delete("delete_backup", "/api/backups/{name}", Endpoint::Name(&backups::delete))
         .access(Access::Admin(Right::DeleteBackups))
         .describe(backups::describe_delete),

@@ -5,6 +5,7 @@ import { may } from "../identity";
 import { usePage } from "../ui/context";
 import { Command, count, duration, Failure, Loading, Name, size, Time } from "../ui/parts";
 import { useAction, useResource } from "../ui/resource";
+import { save } from "../ui/save";
 import { Table } from "../ui/table";
 import { commandLines } from "./commands";
 import { DeleteBackup } from "./delete_backup";
@@ -109,6 +110,29 @@ function BackUpNow({ isRunning, reload }: { isRunning: boolean; reload: () => vo
   );
 }
 
+function Download({ name }: { name: string }) {
+  const { identity } = usePage();
+  const download = useAction(async () => {
+    // Unlike a buffer, a large blob is kept on the disk.
+    const response = await identity.api.stream(`api/backups/${encodeURIComponent(name)}`);
+    save(await response.blob(), `${name}.tar.zst`);
+  });
+  return (
+    <>
+      <button
+        type="button"
+        class="quiet"
+        onClick={() => download.run()}
+        aria-disabled={download.running}
+        aria-label={`Download ${name}`}
+      >
+        {download.running ? "Downloading…" : "Download"}
+      </button>
+      <Failure error={download.error} />
+    </>
+  );
+}
+
 /** Backups that are shown at first. */
 const MOST = 5;
 
@@ -116,10 +140,11 @@ function BackupTable({ backups, reload }: { backups: Backup[]; reload: () => voi
   const { identity } = usePage();
   const [shown, more] = useFirst(backups, MOST, "backups");
   const [deleted, setDeleted] = useState<Backup>();
+  const mayDownload = may(identity, "admin:backups:download");
   const mayDelete = may(identity, "admin:backups:delete");
   return (
     <>
-      <Table class="stacked" head={["Backup", "Created", "Content", mayDelete && "Delete"]}>
+      <Table class="stacked" head={["Backup", "Created", "Content", mayDownload && "Download", mayDelete && "Delete"]}>
         {shown.map((backup) => (
           <tr key={backup.name}>
             <td class="key">
@@ -135,6 +160,11 @@ function BackupTable({ backups, reload }: { backups: Backup[]; reload: () => voi
                 </div>
               )}
             </td>
+            {mayDownload && (
+              <td>
+                <Download name={backup.name} />
+              </td>
+            )}
             {mayDelete && (
               <td>
                 <button

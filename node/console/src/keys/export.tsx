@@ -7,6 +7,7 @@ import { usePage } from "../ui/context";
 import { Dialog, Field } from "../ui/dialog";
 import { Command, count, Name } from "../ui/parts";
 import { useAction } from "../ui/resource";
+import { save } from "../ui/save";
 
 interface Format {
   /** As `kvs export --as` names it. */
@@ -62,12 +63,6 @@ async function readLines(api: Api, path: string): Promise<Blob> {
     parts.push((after === null ? lines : lines.slice(0, -1)).map((line) => `${line}\n`).join(""));
   } while (after !== null);
   return new Blob(parts);
-}
-
-function save(file: Blob, name: string) {
-  const url = URL.createObjectURL(new Blob([file], { type: "application/octet-stream" }));
-  Object.assign(document.createElement("a"), { href: url, download: name }).click();
-  URL.revokeObjectURL(url);
 }
 
 export function Export({ path, onClose }: { path: string; onClose: () => void }) {

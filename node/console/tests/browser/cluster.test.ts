@@ -82,13 +82,16 @@ test("the problems are shown although the node returns no status of its cluster"
   await close(page);
 });
 
-test("a backup is made and listed", async () => {
+test("a backup is made, listed and downloaded", async () => {
   const [first] = nodes as [TestNode];
   const page = await open(first, "#/cluster");
   await page.getByRole("button", { name: /Back up now/ }).click();
   await expect.poll(() => first.kvs("backup", "list")).toMatch(/^kvs-.* ok$/m);
   await page.getByRole("cell", { name: /^kvs-/ }).waitFor();
   expect(await page.getByText("There is no backup yet").count()).toBe(0);
+  const download = page.waitForEvent("download");
+  await page.getByRole("button", { name: /^Download kvs-/ }).click();
+  expect(first.kvs("backup", "verify", await (await download).path())).toContain("is valid");
   await close(page);
 });
 

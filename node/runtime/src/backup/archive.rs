@@ -13,7 +13,7 @@ use zstd::stream::read::Decoder;
 use zstd::stream::write::Encoder;
 
 use super::Manifest;
-use super::manifest::{FileDigest, FileEntry};
+use super::manifest::{FileDigest, FileEntry, is_plain};
 
 /// The folder of the files in the archive.
 const FOLDER: &str = "store";
@@ -184,20 +184,49 @@ pub(super) fn unpack(
         let entry = entries.next().ok_or_else(|| part("it is missing".into()))?;
         let mut entry = entry.map_err(|error| part(error.to_string()))?;
         check_header(&entry.header().clone(), &entry.path_bytes(), file)?;
-        copy(&mut entry, file, into)?;
+        if copy(&mut entry, &file.name, into)?
+            != (FileDigest { size: file.size, blake3: file.blake3.clone() })
+        {
+            return Err(part("its hash does not match the manifest".into()));
+        }
     }
     if entries.next().is_some() {
         return Err(DamageError::Archive("it has more files than its manifest".into()));
     }
-    let mut decoder = archive.into_inner();
-    io::copy(&mut decoder, &mut io::sink()).map_err(broken)?;
-    let mut source = decoder.finish();
-    io::copy(&mut source, &mut io::sink()).map_err(broken)?;
-    if source.into_inner().digest() == manifest.archive {
+    if finish(archive).map_err(broken)? == manifest.archive {
         Ok(())
     } else {
         Err(DamageError::Archive("its length or hash does not match the manifest".into()))
     }
+}
+
+/// Unpacks an archive without its manifest, and describes it. The checksum of the compression finds any damage.
+pub(super) fn survey(from: impl Read, into: &Path) -> Result<Packed, DamageError> {
+    let broken = |error: io::Error| DamageError::Archive(error.to_string());
+    let source = BufReader::with_capacity(STEP, Hashing::new(from, None));
+    let mut archive = Archive::new(Decoder::with_buffer(source).map_err(broken)?);
+    let mut files = Vec::new();
+    for entry in archive.entries().map_err(broken)? {
+        let mut entry = entry.map_err(broken)?;
+        let path = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
+        let Some((FOLDER, name)) = path.split_once('/').filter(|(_, name)| is_plain(name)) else {
+            return Err(DamageError::Archive(format!("{path:?} is not a file of a store")));
+        };
+        let FileDigest { size, blake3 } = copy(&mut entry, name, Some(into))?;
+        files.push(FileEntry { name: name.to_owned(), size, blake3 });
+    }
+    Ok(Packed { archive: finish(archive).map_err(broken)?, files })
+}
+
+/// Reads what follows the last file, and returns the digest of the whole archive.
+fn finish<R: Read>(
+    archive: Archive<Decoder<'_, BufReader<Hashing<'_, R>>>>,
+) -> io::Result<FileDigest> {
+    let mut decoder = archive.into_inner();
+    io::copy(&mut decoder, &mut io::sink())?;
+    let mut source = decoder.finish();
+    io::copy(&mut source, &mut io::sink())?;
+    Ok(source.into_inner().digest())
 }
 
 fn check_header(header: &Header, path: &[u8], file: &FileEntry) -> Result<(), DamageError> {
@@ -216,9 +245,9 @@ fn check_header(header: &Header, path: &[u8], file: &FileEntry) -> Result<(), Da
     }
 }
 
-fn copy(entry: &mut impl Read, file: &FileEntry, into: Option<&Path>) -> Result<(), DamageError> {
-    let part = |reason: String| DamageError::Part { part: file.name.clone(), reason };
-    let path = into.map(|folder| folder.join(&file.name)).unwrap_or_default();
+fn copy(entry: &mut impl Read, name: &str, into: Option<&Path>) -> Result<FileDigest, DamageError> {
+    let part = |reason: String| DamageError::Part { part: name.to_owned(), reason };
+    let path = into.map(|folder| folder.join(name)).unwrap_or_default();
     let failed = |source| DamageError::Write { path: path.clone(), source };
     let mut out = into.map(|_| create(&path)).transpose().map_err(failed)?;
     let mut content = Hashing::new(entry, None);
@@ -232,10 +261,8 @@ fn copy(entry: &mut impl Read, file: &FileEntry, into: Option<&Path>) -> Result<
             out.write_all(&buffer[..read]).map_err(failed)?;
         }
     }
-    if content.digest() != (FileDigest { size: file.size, blake3: file.blake3.clone() }) {
-        return Err(part("its hash does not match the manifest".into()));
-    }
-    out.map_or(Ok(()), |out| out.sync_all()).map_err(failed)
+    out.map_or(Ok(()), |out| out.sync_all()).map_err(failed)?;
+    Ok(content.digest())
 }
 
 fn create(path: &Path) -> io::Result<File> {

@@ -50,7 +50,7 @@ pub(super) fn create(options: &CreateOptions<'_>) -> Result<Manifest, CreateErro
     let copy = Copy::make(options)?;
     let content = copy.strip(options)?;
     let packed = options.pack(&copy)?;
-    let manifest = options.manifest(content, packed);
+    let manifest = content.manifest(options.name, options.node_name, options.at, packed);
     let bytes = manifest.to_bytes().map_err(|error| StoreError::Failed(error.to_string()))?;
     let write = |out: &mut dyn io::Write| out.write_all(&bytes);
     options.storage.write(&options.name.manifest(), options.stop, &mut { write })?;
@@ -87,8 +87,8 @@ struct Copy {
 }
 
 /// Describes what is in the copy.
-struct Content {
-    state: local::backup::BackupState,
+pub(super) struct Content {
+    pub(super) state: local::backup::BackupState,
     root: kvs_core::digest::Summary,
 }
 
@@ -109,9 +109,7 @@ impl Copy {
         local::backup::strip(&store)?;
         // Otherwise the deleted rows would still be in the files.
         store.compact(Column::Local)?;
-        let state = local::backup::inspect(&store)?;
-        let root = digest::derive(&store, &state.identity.digest_key)?;
-        Ok(Content { state, root })
+        Ok(Content::of(&store)?)
     }
 
     /// The copy shares its tables with the store, so an error names the store's file.
@@ -147,16 +145,30 @@ impl CreateOptions<'_> {
         self.storage.write(&self.name.archive(), self.stop, &mut pack)?;
         packed.ok_or_else(|| StoreError::Failed("nothing was packed".into()).into())
     }
+}
 
-    fn manifest(&self, Content { state, root }: Content, packed: Packed) -> Manifest {
+impl Content {
+    pub(super) fn of(store: &RocksStore) -> Result<Self, StoreError> {
+        let state = local::backup::inspect(store)?;
+        Ok(Self { root: digest::derive(store, &state.identity.digest_key)?, state })
+    }
+
+    pub(super) fn manifest(
+        self,
+        name: &BackupName,
+        node_name: &str,
+        at: UnixMillis,
+        packed: Packed,
+    ) -> Manifest {
+        let Self { state, root } = self;
         Manifest {
             format: manifest::FORMAT,
-            name: self.name.to_string(),
+            name: name.to_string(),
             program: env!("CARGO_PKG_VERSION").to_owned(),
-            created: self.at.0,
+            created: at.0,
             cluster: state.identity.cluster,
             node: state.identity.node.uuid(),
-            node_name: self.node_name.to_owned(),
+            node_name: node_name.to_owned(),
             store_format: state.format.number().into(),
             clock: state.clock,
             held: state.replicated_up_to,

@@ -138,7 +138,7 @@ impl Manifest {
 }
 
 /// Whether a name is one as RocksDB uses them. It cannot lead to another folder.
-fn is_plain(name: &str) -> bool {
+pub(super) fn is_plain(name: &str) -> bool {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     (1..=64).contains(&name.len()) && !name.starts_with('.') && name.bytes().all(plain)
 }

@@ -71,7 +71,7 @@ pub enum BackupStorageError {
 }
 
 impl BackupStorageError {
-    fn failed(
+    pub(super) fn failed(
         place: &impl fmt::Display,
         what: impl Into<String>,
         source: impl Into<Box<dyn std::error::Error + Send + Sync>>,

@@ -10,8 +10,10 @@ use kvs_cli::{CommandResult, Failure, format, output, terminal};
 use kvs_client::ClusterFile;
 use kvs_config::{BackupTarget, Settings};
 use kvs_core::causes::with_root_cause;
-use kvs_runtime::backup::storage::{self, BackupStorage};
-use kvs_runtime::backup::{self, BackupName, Progress, RestoreError, RestoreOptions, Restored};
+use kvs_runtime::backup::storage::{self, BackupStorage, BackupStorageError};
+use kvs_runtime::backup::{
+    self, BackupName, LooseArchive, LooseError, Progress, RestoreError, RestoreOptions, Restored,
+};
 use kvs_system::config::Environment;
 use kvs_system::time::{Clock as _, SystemClock};
 use serde_json::json;
@@ -27,7 +29,7 @@ For s3://…, set AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET
 Example:
   kvs backup verify backups/kvs-0123456789ab-20261123T030000000Z.tar.zst")]
 pub(super) struct Verify {
-    /// Backup: NAME.tar.zst with NAME.manifest.json beside it, `s3://bucket/prefix/NAME.tar.zst`, or a name that `kvs
+    /// Backup: NAME.tar.zst or a copy of it under any name, `s3://bucket/prefix/NAME.tar.zst`, or a name that `kvs
     /// backup list` prints
     #[arg(value_name = "FILE")]
     backup: String,
@@ -48,7 +50,7 @@ For s3://…, set AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET
 Example:
   kvs backup restore backups/kvs-0123456789ab-20261123T030000000Z.tar.zst --data-dir data")]
 pub(super) struct Restore {
-    /// Backup: NAME.tar.zst with NAME.manifest.json beside it, `s3://bucket/prefix/NAME.tar.zst`, or a name that `kvs
+    /// Backup: NAME.tar.zst or a copy of it under any name, `s3://bucket/prefix/NAME.tar.zst`, or a name that `kvs
     /// backup list` prints
     #[arg(value_name = "FILE")]
     backup: String,
@@ -179,19 +181,45 @@ impl BackupFile {
         let name = BackupName::of_archive(file)
             .or_else(|| BackupName::of_manifest(file))
             .or_else(|| BackupName::parse(file));
-        let name = name.ok_or_else(|| {
-            Failure::new(format!(
-                "{path} is not a backup: give NAME.tar.zst, with NAME.manifest.json beside it"
-            ))
-        })?;
-        let is_listed_name = path == name.as_str() && !Path::new(&name.manifest()).exists();
+        let is_listed_name = name
+            .as_ref()
+            .is_some_and(|name| path == name.as_str() && !Path::new(&name.manifest()).exists());
         let of_node = is_listed_name.then(|| target_of_local_node(&runtime)).flatten();
         let folder = of_node.unwrap_or_else(|| folder.to_owned());
         let target: BackupTarget =
             folder.parse().map_err(|error| Failure::new(format!("{folder}: {error}")))?;
         let storage = storage::at(&target, &Settings::default(), runtime.handle().clone())?;
-        Ok(Self { storage, name, folder, _runtime: runtime })
+        let is_absent =
+            |file: &str| matches!(storage.open(file), Err(BackupStorageError::Absent { .. }));
+        if let Some(name) = name.clone().filter(|name| !is_absent(&name.manifest())) {
+            return Ok(Self { storage, name, folder, _runtime: runtime });
+        }
+        let file = name.filter(|_| is_absent(file)).map_or(file.to_owned(), |name| name.archive());
+        let loose = inspect(&storage, &file, Path::new(&folder))?;
+        output::notice(format_args!(
+            "{file} has no manifest beside it, so it was checked by its own checksums"
+        ));
+        Ok(Self { name: loose.name.clone(), storage: Arc::new(loose), folder, _runtime: runtime })
     }
+}
+
+fn inspect(
+    storage: &Arc<dyn BackupStorage>,
+    file: &str,
+    beside: &Path,
+) -> Result<LooseArchive, Failure> {
+    let mut found = LooseArchive::inspect(storage.clone(), file, &std::env::temp_dir());
+    if found.as_ref().is_err_and(LooseError::lacks_room) && beside.is_dir() {
+        found = LooseArchive::inspect(storage.clone(), file, beside);
+    }
+    found.map_err(|error| {
+        let reason = with_root_cause(&error);
+        Failure::new(if error.lacks_room() {
+            format!("{file} was not checked: {reason}; set TMPDIR to a folder with room for it")
+        } else {
+            format!("{file} is not a backup that can be read: {reason}; give NAME.tar.zst, or a complete copy of it")
+        })
+    })
 }
 
 fn target_of_local_node(runtime: &Runtime) -> Option<String> {

@@ -54,7 +54,7 @@ Examples:
   kvs cluster merge backups/NAME.tar.zst --dry-run
   kvs cluster merge s3://bucket/prefix/NAME.tar.zst --server db1")]
 pub(super) struct Merge {
-    /// Backup: NAME.tar.zst with NAME.manifest.json beside it, or `s3://bucket/prefix/NAME.tar.zst` [default: the kept
+    /// Backup: NAME.tar.zst or a copy of it under any name, or `s3://bucket/prefix/NAME.tar.zst` [default: the kept
     /// stores of the node]
     #[arg(value_name = "FILE")]
     backup: Option<String>,

@@ -213,9 +213,11 @@ async fn is_noticed(trial: &mut Trial, purpose: Purpose, file: &Path) -> Result<
 
 fn fails_to_verify(node: &Node, what: &str, path: &Path) -> Result<(), String> {
     let output = node.home.program().args([what, "verify"]).arg(path).output().unwrap();
-    (output.status.code() == Some(1))
-        .then_some(())
-        .ok_or_else(|| format!("`kvs {what} verify` ends with {output:?}"))
+    // An archive can be restored without its manifest, whose absence is then reported.
+    (output.status.code() == Some(1)
+        || String::from_utf8_lossy(&output.stderr).contains("has no manifest"))
+    .then_some(())
+    .ok_or_else(|| format!("`kvs {what} verify` ends with {output:?}"))
 }
 
 /// Whether a node that has exited says where the fault is.

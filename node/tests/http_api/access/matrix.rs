@@ -83,7 +83,9 @@ fn example(route: &Route, token: &str, is_member: bool) -> Example {
         }
         // The node has no cluster and no hub.
         "cluster_status" | "cluster_sync" | "cluster_leave" | "cluster_rejoin" | "site_leave"
-        | "site_rejoin" | "delete_backup" | "edge_status" | "leave_hub" => (nothing(), 404),
+        | "site_rejoin" | "download_backup" | "delete_backup" | "edge_status" | "leave_hub" => {
+            (nothing(), 404)
+        }
         "cluster_merge" => (("", "no versions".to_owned()), 422),
         "create_backup" => (nothing(), 202),
         "site_forget" => (("", r#"{"site":"x"}"#.to_owned()), 404),

@@ -1,17 +1,24 @@
 //! Backups of this node.
 
+use std::io::{self, Read};
 use std::sync::Arc;
 
-use http::StatusCode;
+use axum::body::Body;
+use futures_util::stream;
+use http::header::{CONTENT_DISPOSITION, CONTENT_LENGTH};
+use http::{HeaderValue, StatusCode};
 use kvs_client::{BackupStarted, BackupStatus, Backups as BackupList};
 use kvs_runtime::backup::storage::BackupStorageError;
 use kvs_runtime::backup::{BackupName, Backups, BeginError, Found};
 use kvs_runtime::node::Node;
 
-use crate::http::handler::response::{json, json_with_status, no_content};
-use crate::http::openapi::describe::{Description, response_with};
+use crate::http::handler::response::{json, json_with_status, no_content, with_type};
+use crate::http::openapi::describe::{Description, bytes, response_with};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::Error;
+
+const ARCHIVE: &str = "application/zstd";
+const CHUNK_BYTES: u64 = 256 << 10;
 
 /// `GET /api/backups`.
 pub(crate) async fn list(call: Call) -> HandlerResult {
@@ -43,6 +50,43 @@ pub(crate) fn describe_create(operation: Description) -> Description {
             "The backup was started. `/api/backup/status` returns its progress.",
         )
         .refuses(&[409, 503])
+}
+
+/// `GET /api/backups/{name}`.
+pub(crate) async fn download(call: Call, name: String) -> HandlerResult {
+    call.query.finish()?;
+    let unknown = || Error::NoBackup(name.clone());
+    let backup =
+        BackupName::parse(&name).or_else(|| BackupName::of_archive(&name)).ok_or_else(unknown)?;
+    let file = backup.archive();
+    let (archive, size) = run_blocking(&call.node, move |backups| backups.open_archive(&backup))
+        .await?
+        .ok_or_else(unknown)?;
+    tracing::info!(file, caller = ?call.caller.subject(), "a backup is downloaded");
+    let mut response =
+        with_type(ARCHIVE, Body::from_stream(stream::try_unfold(archive, next_chunk)));
+    let attachment = HeaderValue::try_from(format!("attachment; filename=\"{file}\""));
+    response.headers_mut().extend(attachment.ok().map(|value| (CONTENT_DISPOSITION, value)));
+    response.headers_mut().insert(CONTENT_LENGTH, size.into());
+    Ok(response)
+}
+
+/// No thread waits for a slow client.
+async fn next_chunk<R: Read + Send + 'static>(mut archive: R) -> io::Result<Option<(Vec<u8>, R)>> {
+    let reading = kvs_system::task::spawn_blocking(move || {
+        let mut chunk = Vec::new();
+        archive.by_ref().take(CHUNK_BYTES).read_to_end(&mut chunk)?;
+        Ok((!chunk.is_empty()).then_some((chunk, archive)))
+    });
+    reading.await.map_err(io::Error::other)?
+}
+
+pub(crate) fn describe_download(operation: Description) -> Description {
+    let archive = response_with(
+        "The archive, with all keys and accounts. `kvs backup restore` takes it.",
+        &[(ARCHIVE, bytes().into())],
+    );
+    operation.summary("Downloads a backup").answers_with(200, archive).refuses(&[404, 502])
 }
 
 /// `DELETE /api/backups/{name}`.

@@ -1,0 +1,60 @@
+//! `kvs backup download`.
+
+use std::io::Write as _;
+use std::path::PathBuf;
+
+use clap::Args;
+use futures_util::TryStreamExt as _;
+use kvs_cli::remote::Remote;
+use kvs_cli::{CommandResult, Failure, output};
+use kvs_runtime::backup::BackupName;
+use kvs_system::config::Environment;
+use kvs_system::draft::{Draft, PRIVATE, Survives};
+
+/// Copy a backup from the target of the node to a file.
+///
+/// The file has all keys and accounts. `kvs backup verify` and `kvs backup restore` take it under any name.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Example:
+  kvs backup download kvs-0123456789ab-20261123T030000000Z --server db1")]
+pub(super) struct Download {
+    /// Name of the backup, as `kvs backup list` prints it
+    #[arg(value_parser = parse_name)]
+    name: BackupName,
+
+    /// File to create [default: NAME.tar.zst]
+    file: Option<PathBuf>,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
+fn parse_name(text: &str) -> Result<BackupName, &'static str> {
+    BackupName::parse(text)
+        .or_else(|| BackupName::of_archive(text))
+        .ok_or("`kvs backup list` prints the names")
+}
+
+impl Download {
+    pub(super) async fn run(self, environment: &Environment) -> CommandResult {
+        let path = self.file.unwrap_or_else(|| self.name.archive().into());
+        let file = path.display().to_string();
+        if path.exists() {
+            return Err(Failure::new(format!("{file} exists already; name another file")));
+        }
+        let mut parts =
+            self.remote.node_client(environment)?.download_backup(self.name.as_str()).await?;
+        let failed = |error| Failure::new(format!("cannot write {file}: {error}"));
+        let (draft, mut size) = (Draft::beside(&path, PRIVATE).map_err(failed)?, 0);
+        while let Some(part) = parts.try_next().await? {
+            draft.file().write_all(&part).map_err(failed)?;
+            size += part.len();
+        }
+        draft.publish(&path, Survives::New).map_err(failed)?;
+        if self.remote.json {
+            return output::json(&serde_json::json!({ "file": file, "size": size }));
+        }
+        output::line(format_args!("{file}: {size} bytes"))
+    }
+}
