@@ -19,6 +19,7 @@ mod name;
 mod restore;
 pub mod start_over;
 pub mod storage;
+mod target_check;
 #[cfg(test)]
 mod tests;
 mod timetable;
@@ -71,6 +72,8 @@ struct State {
     last_success: Option<Backup>,
     last_duration: Option<Duration>,
     last_failure: Option<BackupFailure>,
+    /// Why the target cannot be written, until a later check or a backup succeeds.
+    target_fault: Option<BackupFailure>,
     made: u64,
     failed: u64,
 }
@@ -128,7 +131,7 @@ impl Backups {
             running,
             last_success: state.last_success.clone(),
             last_duration: state.last_duration.map(millis),
-            last_failure: state.last_failure.clone(),
+            last_failure: state.last_failure.clone().or_else(|| state.target_fault.clone()),
             made: state.made,
             failed: state.failed,
         }
@@ -278,6 +281,7 @@ impl Backups {
 
     /// Runs the schedule until the node stops. `begin` calls [`Self::begin`] if the node may make a backup now.
     pub async fn run_schedule(self: Arc<Self>, database: Arc<Database>, begin: impl Fn() + Send) {
+        database.lifecycle().spawn_until_stop(self.clone().check_target(database.clone()));
         let mut ticks = kvs_system::time::ticks(CHECK_EVERY);
         let last = self.find_last(&database).await.unwrap_or(database.identity().first_started);
         self.lock().timetable.resume(last, database.now());
@@ -322,6 +326,7 @@ impl Backups {
     fn done(&self, manifest: Backup, took: Duration) {
         let mut state = self.lock();
         state.made += 1;
+        state.target_fault = None;
         state.timetable.succeeded();
         state.last_success = Some(manifest);
         state.last_duration = Some(took);

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use serde_json::Value;
 
-use crate::support::{Machine, one_line, stdout, wait};
+use crate::support::{Home, Machine, one_line, stdout, wait};
 
 fn import(machine: &Machine, url: &str, keys: usize, size: usize) {
     let mut lines = String::new();
@@ -155,4 +155,17 @@ fn a_downloaded_backup_is_restored_under_any_name_unless_it_is_damaged() {
             ["is not a backup"],
         );
     }
+}
+
+#[tokio::test]
+async fn an_unusable_target_is_reported_before_any_backup_is_due() {
+    let machine = Machine::new();
+    let obstacle = machine.file("disk", "");
+    let home = Home::new(&format!("backup_target: {}/backups\n", obstacle.display()));
+    let node = home.start_ready().await;
+    node.wait_for_problem("backup-failed").await;
+    assert!(home.run(["backup", "status"]).contains("Not a directory"));
+    std::fs::remove_file(obstacle).unwrap();
+    home.run(["backup", "create"]);
+    node.wait_for_no_problems().await;
 }

@@ -4,10 +4,13 @@ use super::{Code, Facts, Problem};
 
 pub(super) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
     let (backups, database) = (&facts.node.backups, &facts.node.database);
-    let failed = backups.is_failing().then(|| {
+    let failure = backups.is_failing().then_some("the last backup of this node failed");
+    let unusable =
+        backups.has_unusable_target().then_some("this node cannot write to its `backup_target`");
+    let failed = failure.or(unusable).map(|cause| {
         Problem::new(
             Code::BackupFailed,
-            "the last backup of this node failed",
+            cause,
             "correct the error that `kvs backup status` shows, and run `kvs backup create`",
         )
     });
