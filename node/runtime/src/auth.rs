@@ -24,6 +24,7 @@ use kvs_core::token::{Claims, Expected, Lifetimes, TokenError};
 use kvs_core::{Body, Key, TokenId, UnixMillis, Version, key};
 use kvs_storage::caller::AuthenticatedUser;
 use kvs_storage::clock::NodeClock;
+use kvs_storage::local;
 use kvs_storage::store::{Column, Read, StoreError, rows};
 use kvs_storage::writer::{CommitObserver, Outcome};
 use quick_cache::sync::Cache;
@@ -92,6 +93,8 @@ pub struct Authenticator {
     ready: watch::Sender<bool>,
     /// Whether this process created the token of the first user.
     created_root_token: AtomicBool,
+    /// Whether the store had revocations to carry out at the start.
+    had_revocations_due: bool,
 }
 
 impl fmt::Debug for Authenticator {
@@ -121,6 +124,8 @@ impl Authenticator {
             clock,
             ready: watch::Sender::new(false),
             created_root_token: AtomicBool::new(false),
+            had_revocations_due: local::backup::must_revoke_tokens(store)?
+                || !local::start_over::revocations(store)?.is_empty(),
         };
         authenticator.apply(&accounts);
         Ok(authenticator)
@@ -162,6 +167,10 @@ impl Authenticator {
     /// Returns whether this node can verify credentials.
     pub fn is_ready(&self) -> bool {
         *self.ready.borrow()
+    }
+
+    pub(crate) fn has_revocations_due(&self) -> bool {
+        self.had_revocations_due && !self.is_ready()
     }
 
     pub(crate) fn set_ready(&self) {

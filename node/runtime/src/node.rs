@@ -171,7 +171,8 @@ impl Node {
         // This includes the moment between the end of the sync and the authenticator's being ready, in which such a node
         // would otherwise refuse callers that it has already served.
         let serves_while_syncing = self.database.settings().serve_while_syncing
-            && self.phase().is_some_and(Phase::has_data);
+            && self.phase().is_some_and(Phase::has_data)
+            && !self.database.authenticator().has_revocations_due();
         self.database.authenticator().is_ready() && self.is_synced() || serves_while_syncing
     }
 

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use serde_json::Value;
 
-use crate::support::{Home, Machine, one_line, stdout, wait};
+use crate::support::{Home, Machine, Site, http, one_line, stdout, wait};
 
 fn import(machine: &Machine, url: &str, keys: usize, size: usize) {
     let mut lines = String::new();
@@ -168,4 +168,48 @@ async fn an_unusable_target_is_reported_before_any_backup_is_due() {
     std::fs::remove_file(obstacle).unwrap();
     home.run(["backup", "create"]);
     node.wait_for_no_problems().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_can_revoke_all_tokens_before_the_node_serves_and_does_so_once() {
+    let site = Site::new();
+    let home = site.home(1, "auth_enabled: true\nserve_while_syncing: true\n");
+    let node = home.start_ready().await;
+    node.wait_until_ready().await;
+    let token = || std::fs::read_to_string(home.data().join("root-token")).unwrap();
+    let (stolen, created) = (token(), home.run(["backup", "create"]));
+    node.stop().await;
+    let (data, old) = (home.data(), home.folder().join("old"));
+    std::fs::rename(&data, &old).unwrap();
+    let (backup, cluster) =
+        (old.join("backups").join(created.split(':').next().unwrap()), old.join("cluster.kvs"));
+    let mut restore = home.program();
+    restore
+        .args(["backup", "restore", "--revoke-tokens"])
+        .arg(backup)
+        .arg("--data-dir")
+        .arg(data)
+        .arg("--cluster")
+        .arg(cluster);
+    assert!(restore.output().unwrap().status.success());
+
+    let first_status = async |token: &str| {
+        wait::until("the node decides about the token", async || {
+            let request =
+                http().get(format!("http://{}/kv/_ls", home.address())).bearer_auth(token.trim());
+            request
+                .send()
+                .await
+                .ok()
+                .map(|response| response.status())
+                .filter(|status| *status != 503)
+        })
+        .await
+    };
+    let node = home.start();
+    assert_eq!(first_status(&stolen).await, 401);
+    let new = token();
+    node.stop().await;
+    let _node = home.start();
+    assert_eq!(first_status(&new).await, 200);
 }

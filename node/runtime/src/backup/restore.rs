@@ -48,6 +48,8 @@ pub struct RestoreOptions<'a> {
     pub cluster: Option<ClusterFile>,
     /// The display name of the new node.
     pub node_name: &'a str,
+    /// Whether the node revokes all tokens before it serves.
+    pub revoke_tokens: bool,
     /// Wall time.
     pub now: UnixMillis,
 }
@@ -155,8 +157,15 @@ pub fn verify(
 ) -> Result<Manifest, RestoreError> {
     let folder = TempDir::with_prefix_in(".kvs-verify-", scratch).map_err(failed(scratch))?;
     let (data_dir, now) = (&folder.path().join("data"), name.time().unwrap_or(UnixMillis(0)));
-    let options =
-        RestoreOptions { storage, name, data_dir, cluster: None, node_name: "verify", now };
+    let options = RestoreOptions {
+        storage,
+        name,
+        data_dir,
+        cluster: None,
+        node_name: "verify",
+        revoke_tokens: false,
+        now,
+    };
     Ok(restore(&options, progress)?.manifest)
 }
 
@@ -233,6 +242,9 @@ impl RestoreOptions<'_> {
             return Err(RestoreError::OtherFile { path, found, wanted: given.cluster() });
         }
         let store = RocksStore::open(self.data_dir, &RocksOptions::SMALL)?;
+        if self.revoke_tokens {
+            local::backup::set_must_revoke_tokens(&store, true)?;
+        }
         let identity = local::backup::inspect(&store)?.identity;
         let records = digest::of_index(&store, &identity.digest_key)?.count.into();
         let new_cluster = manifest.cluster != Some(found);
@@ -324,6 +336,7 @@ impl<'a> Staging<'a> {
         audit_log::retire(&store, &self.path, Some(node))?;
         let id = cluster.file.cluster();
         local::backup::convert_to_new_node(&store, id, cluster.new, options.now)?;
+        local::backup::set_must_revoke_tokens(&store, options.revoke_tokens)?;
         let node = add_member(&store, &self.path, options.node_name, options.now)?;
         let records = digest::of_index(&store, &key)?.count.into();
         Ok(Restored { manifest, node, cluster: id, new_cluster: cluster.new, records })

@@ -87,6 +87,7 @@ impl Home {
         cluster: Option<ClusterFile>,
     ) -> Result<Restored, RestoreError> {
         let options = RestoreOptions {
+            revoke_tokens: false,
             storage: &self.storage(),
             name: &BackupName::parse(name).unwrap(),
             data_dir: &self.path(to),

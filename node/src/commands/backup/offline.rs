@@ -63,6 +63,10 @@ pub(super) struct Restore {
     #[arg(long, value_name = "FILE")]
     cluster: Option<PathBuf>,
 
+    /// Revoke all tokens before the node serves, since those that were revoked after the backup would be valid again
+    #[arg(long)]
+    revoke_tokens: bool,
+
     /// Display name of the new node [default: host name]
     #[arg(long = "node-id", value_name = "NAME")]
     node_name: Option<String>,
@@ -118,6 +122,7 @@ impl Restore {
             data_dir: &self.data_dir,
             cluster,
             node_name: &self.node_name.clone().unwrap_or_else(host_name),
+            revoke_tokens: self.revoke_tokens,
             now: SystemClock.now(),
         };
         let progress = Progress::default();
@@ -144,9 +149,17 @@ impl Restore {
         if restored.new_cluster {
             return Ok(());
         }
+        if self.revoke_tokens {
+            return output::line(format_args!(
+                "the node revokes all tokens at its start, and writes a new one to {dir}/root-token; users and edges that \
+                 were disabled or deleted since the backup are back, and those with a certificate, an external identity or \
+                 an invitation can log in: disable or delete them again"
+            ));
+        }
         output::line(
             "tokens that were revoked and users that were disabled or deleted since the backup are valid again: \
-             disable or delete them again, and run `kvs token rotate-key --revoke-old` once the node is ready; \
+             disable or delete them again, and run `kvs token rotate-key --revoke-old` once the node is ready, or \
+             repeat this command with --revoke-tokens before you start it; \
              all clients then need new tokens, and so do edges that were invited after the backup; other edges \
              log in again by themselves, but if \
              `kvs edge list --release 0.2` shows any, which cannot, revoke single tokens instead",
@@ -197,7 +210,7 @@ impl BackupFile {
         let file = name.filter(|_| is_absent(file)).map_or(file.to_owned(), |name| name.archive());
         let loose = inspect(&storage, &file, Path::new(&folder))?;
         output::notice(format_args!(
-            "{file} has no manifest beside it, so it was checked by its own checksums"
+            "{file} has no manifest beside it, so it is checked by its own checksums, and its time may be that of its last write"
         ));
         Ok(Self { name: loose.name.clone(), storage: Arc::new(loose), folder, _runtime: runtime })
     }

@@ -64,6 +64,21 @@ pub fn inspect(store: &dyn Read) -> Result<BackupState, StoreError> {
     })
 }
 
+/// Whether the node has to revoke all tokens before it accepts any.
+pub fn must_revoke_tokens(store: &dyn Read) -> Result<bool, StoreError> {
+    Ok(store.get(Column::Local, local::REVOKE_TOKENS)?.is_some())
+}
+
+pub fn set_must_revoke_tokens(store: &dyn Store, is_due: bool) -> Result<(), StoreError> {
+    let mut batch = Batch::default();
+    if is_due {
+        batch.put(Column::Local, local::REVOKE_TOKENS, &[1]);
+    } else {
+        batch.delete(Column::Local, local::REVOKE_TOKENS);
+    }
+    store.write(&batch, Flush::Synced)
+}
+
 /// Deletes what does not belong into a backup.
 pub fn strip(store: &dyn Store) -> Result<(), StoreError> {
     let mut batch = Batch::default();

@@ -313,6 +313,8 @@ pub mod local {
     pub const REVOCATION: &[u8] = b"revocation/";
     /// Exists in stores that were created with a default limit for the archives of the audit log.
     pub const LIMITS_AUDIT: &[u8] = b"limits_audit";
+    /// Exists from a restore that is to revoke all tokens until the node has done so.
+    pub const REVOKE_TOKENS: &[u8] = b"revoke_tokens";
     /// Where this node and its peers were last.
     pub const ADDRESSES: &[u8] = b"addresses";
     /// Exists from the request to delete all data until that is done.

@@ -9,6 +9,7 @@ use std::{fs, io};
 use kvs_core::account::{AccountPath, AccountRecord, ROOT_USER, root_records};
 use kvs_core::decide::Condition;
 use kvs_core::{Command, ScopeSet};
+use kvs_storage::local::backup::{must_revoke_tokens, set_must_revoke_tokens};
 use kvs_storage::writer::{Applied, SubmitError, Write};
 use kvs_system::draft::{self, PRIVATE, Survives};
 use kvs_system::log_throttle::LogThrottle;
@@ -16,6 +17,7 @@ use kvs_system::log_throttle::LogThrottle;
 use super::change::put;
 use super::{AccountAdmin, AccountError, CreatedToken, NewToken, revocations};
 use crate::backup::image::ROOT_TOKEN_DUE;
+use crate::database::ReadError;
 use crate::node::Node;
 
 /// The file in the data directory with the first token.
@@ -83,7 +85,18 @@ async fn try_prepare_accounts(node: &Arc<Node>) -> Result<(), AccountError> {
     if write_root_records(node).await? {
         issue_root_token(node, "created the first user; this file has its token").await?;
     }
+    revoke_tokens_if_due(node).await?;
     replace_root_token_if_due(node).await
+}
+
+async fn revoke_tokens_if_due(node: &Arc<Node>) -> Result<(), AccountError> {
+    if !must_revoke_tokens(node.database().store()).map_err(ReadError::from)? {
+        return Ok(());
+    }
+    AccountAdmin::for_node(node).rotate_key(true).await?;
+    tracing::warn!("all tokens were revoked, as the restore has asked");
+    replace_root_token(node).await?;
+    Ok(set_must_revoke_tokens(node.database().store(), false).map_err(ReadError::from)?)
 }
 
 /// A copy that has become a store of its own has its users, but no valid token.
@@ -92,14 +105,19 @@ async fn replace_root_token_if_due(node: &Arc<Node>) -> Result<(), AccountError>
     if !due.exists() {
         return Ok(());
     }
+    replace_root_token(node).await?;
+    // If the file stays, the next start only issues another token.
+    let _ = fs::remove_file(due);
+    Ok(())
+}
+
+async fn replace_root_token(node: &Arc<Node>) -> Result<(), AccountError> {
     match issue_root_token(node, "this file has a new token of the first user").await {
         Err(error @ (AccountError::Unknown { .. } | AccountError::Disabled(_))) => {
             tracing::info!(%error, "the first user gets no new token");
         }
         issued => issued?,
     }
-    // If the file stays, the next start only issues another token.
-    let _ = fs::remove_file(due);
     Ok(())
 }
 
