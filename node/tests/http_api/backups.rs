@@ -51,11 +51,12 @@ async fn a_name_cannot_leave_the_backup_folder() {
     for name in ["x", "..%2F..%2Fetc", "%2e%2e", "kvs-0123456789ab-20231114T221320000Z"] {
         let refused = node.delete(&format!("/api/backups/{name}")).await;
         refused.assert_problem(404, "backup-absent", "there is no backup");
+        let refused = node.get(&format!("/api/backups/{name}")).await;
+        refused.assert_problem(404, "backup-absent", "there is no backup");
     }
     node.delete("/api/backups/a/b").await.assert_problem(404, "no-route", "no such route");
     node.delete("/api/backups/").await.assert_problem(404, "no-route", "no such route");
     node.delete("/api/backups").await.assert_problem(405, "method-not-allowed", "GET, HEAD, POST");
-    node.get("/api/backups/x").await.assert_problem(405, "method-not-allowed", "DELETE");
     node.get("/api/backups?x=1").await.assert_problem(400, "query-malformed", "x");
 }
 

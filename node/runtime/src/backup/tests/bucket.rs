@@ -199,6 +199,8 @@ fn node(home: &Home, s3: &S3) -> Running {
 async fn a_node_reports_why_s3_refused_its_backup() {
     let (home, s3) = (Home::new(), S3::start().await);
     let running = node(&home, &s3);
+    let check = || s3.requests().into_iter().find(|line| line.ends_with("-check"));
+    eventually("the node has checked its target", check).await;
     s3.fail("PUT", 1, 403, "AccessDenied");
     running.node.begin_backup().unwrap();
     let failure = idle(&running.node).await.last_failure.unwrap();
