@@ -4,10 +4,10 @@ groups:
   rules:
   - alert: KvsProblem
     # A problem is left out while its own alert is pending or firing. Those alerts miss some cases, such as a disk
-    # without free inodes. `site-lagging` always comes with KvsSiteLagging or with an unreachable member.
+    # without free inodes.
     expr: |-
       max by (namespace, pod, instance, code, severity) (
-        kvs_problems{severity!="note", code!="site-lagging"}
+        kvs_problems{severity!="note"}
         unless (kvs_problems{code="twin"} and on (namespace, pod) ALERTS{alertname="KvsTwin"})
         unless (kvs_problems{code="disk-full"} and on (namespace, pod) ALERTS{alertname="KvsDiskFull"})
         unless (kvs_problems{code="disk-nearly-full"} and on (namespace, pod) ALERTS{alertname="KvsDiskFills"})
@@ -25,6 +25,7 @@ groups:
         unless (kvs_problems{code="peer-disk"} and on (namespace) ALERTS{alertname="KvsDiskFull"})
         unless (kvs_problems{code="peer-unreachable"} and on (namespace) ALERTS{alertname="KvsNodeDown"})
         unless (kvs_problems{code="site-unreachable"} and on (namespace) ALERTS{alertname="KvsSiteUnreachable"})
+        unless (kvs_problems{code="site-lagging"} and on (namespace) ALERTS{alertname="KvsSiteLagging"})
         unless (kvs_problems{code="link-down"} and on (namespace) ALERTS{alertname="KvsLinkDown"})
         unless (kvs_problems{code="mirror-failing"} and on (namespace, job) ALERTS{alertname="KvsMirrorFailing"})
       ) > 0
@@ -78,13 +79,10 @@ groups:
       summary: Another site is not connected.
       description: "This site keeps serving, but exchanges no writes with {{ $labels.peer_site }}. See `kvs site list` at both sites."
   - alert: KvsSiteLagging
-    # The lag also grows while a member of that site is unreachable, which KvsProblem reports. A link that keeps
-    # dropping resets that alert and KvsSiteUnreachable, so it must not reset this one. The range of 4m is shorter than
-    # `for`, so that a lasting outage fires only those.
+    # A link that keeps dropping resets KvsSiteUnreachable, so it must not reset this alert. The range of 4m is shorter
+    # than `for`, so that a lasting outage fires only that one.
     expr: >-
-      max by (namespace, peer_site) (kvs_site_lag_seconds and max_over_time(kvs_site_connected[4m]) == 1
-      unless (max_over_time(kvs_site_members_reachable[4m]) < kvs_site_members
-      and resets(kvs_site_connected[15m]) < 2)) > 60
+      max by (namespace, peer_site) (kvs_site_reachable_lag_seconds and max_over_time(kvs_site_connected[4m]) == 1) > 60
     for: 5m
     labels: {severity: warning}
     annotations:

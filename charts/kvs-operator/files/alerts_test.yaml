@@ -259,9 +259,9 @@ tests:
     values: 1x10 0x10
   - series: kvs_site_connected{namespace="a", pod="db-0", peer_site="sin"}
     values: 1x20
-  - series: kvs_site_lag_seconds{namespace="a", pod="db-0", peer_site="iad"}
+  - series: kvs_site_reachable_lag_seconds{namespace="a", pod="db-0", peer_site="iad"}
     values: 2x10 62+60x10
-  - series: kvs_site_lag_seconds{namespace="a", pod="db-0", peer_site="sin"}
+  - series: kvs_site_reachable_lag_seconds{namespace="a", pod="db-0", peer_site="sin"}
     values: 60x10 90x10
   alert_rule_test:
   - {eval_time: 10m, alertname: KvsLinkDown}
@@ -373,12 +373,12 @@ tests:
       exp_annotations:
         summary: A KVS node reports a problem.
         description: "db-1 reports disk-full. `kvs cluster status` there shows the cause and the next step."
-# One node of another site is down.
+# One node of another site is down, and the writes of the others are late.
 - interval: 1m
   input_series:
   - series: kvs_site_connected{namespace="a", pod="db-0", instance="db0:8080", peer_site="iad"}
     values: 1x20
-  - series: kvs_site_lag_seconds{namespace="a", pod="db-0", instance="db0:8080", peer_site="iad"}
+  - series: kvs_site_reachable_lag_seconds{namespace="a", pod="db-0", instance="db0:8080", peer_site="iad"}
     values: 600x20
   - series: kvs_site_members{namespace="a", pod="db-0", instance="db0:8080", peer_site="iad"}
     values: 3x20
@@ -389,7 +389,13 @@ tests:
   - series: kvs_problems{namespace="a", pod="db-0", instance="db0:8080", code="peer-unreachable", severity="warning"}
     values: 1x20
   alert_rule_test:
-  - {eval_time: 10m, alertname: KvsSiteLagging}
+  - eval_time: 10m
+    alertname: KvsSiteLagging
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: a, peer_site: iad}
+      exp_annotations:
+        summary: The writes of another site arrive late.
+        description: "Writes of iad from the last 10m 0s may be missing here. See `kvs cluster status`."
   - eval_time: 10m
     alertname: KvsProblem
     exp_alerts:
@@ -402,7 +408,7 @@ tests:
   input_series:
   - series: kvs_site_connected{namespace="a", pod="db-0", peer_site="iad"}
     values: 1x2 0 1x2 0 1x2 0 1x2 0 1x2 0
-  - series: kvs_site_lag_seconds{namespace="a", pod="db-0", peer_site="iad"}
+  - series: kvs_site_reachable_lag_seconds{namespace="a", pod="db-0", peer_site="iad"}
     values: 0+60x19
   - series: kvs_site_members{namespace="a", pod="db-0", peer_site="iad"}
     values: 3x19
@@ -410,7 +416,7 @@ tests:
     values: 3x2 0 3x2 0 3x2 0 3x2 0 3x2 0
   - series: kvs_site_connected{namespace="a", pod="db-0", peer_site="sin"}
     values: 1x2 0 1x2 0 1x2 0 1x2 0 1x2 0
-  - series: kvs_site_lag_seconds{namespace="a", pod="db-0", peer_site="sin"}
+  - series: kvs_site_reachable_lag_seconds{namespace="a", pod="db-0", peer_site="sin"}
     values: 0+60x19
   - series: kvs_site_members{namespace="a", pod="db-0", peer_site="sin"}
     values: 3x19

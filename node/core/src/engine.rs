@@ -43,6 +43,7 @@ mod follow_logs;
 mod forwarding;
 mod founding;
 mod handshake;
+mod health;
 mod initiator;
 mod interface;
 mod link_checks;
@@ -309,6 +310,7 @@ impl Engine {
                 self.handle_forwarded(peer, message, now, host)?;
             }
             Input::Disk(fault) => self.set_disk_fault(fault, now),
+            Input::Problems(codes) => self.sites.problems = codes,
             Input::Secrets(secrets) => self.sites.secrets = Some(secrets),
             Input::Searched { found } => self.found_at_start = Some(found),
             Input::Response { request_id, response } => {

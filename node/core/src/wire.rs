@@ -28,8 +28,8 @@ pub use encoding::{
 pub(crate) use encoding::{decode, encode};
 pub use route::{Callers, PeerRoute};
 pub use sites::{
-    Claim, Forwarded, ForwardedWrites, GatewayReport, Heartbeat, LinkReport, LinkState, Presence,
-    Process,
+    Claim, Forwarded, ForwardedWrites, GatewayReport, Health, Heartbeat, LinkReport, LinkState,
+    Presence, Process,
 };
 
 use crate::clock::{Timestamp, UnixMillis};
@@ -44,7 +44,9 @@ use crate::site::SiteName;
 use crate::watermarks::{Proofs, Watermarks};
 
 /// The newest version of this protocol that this build supports.
-pub const PROTOCOL: u16 = 5;
+pub const PROTOCOL: u16 = 6;
+/// The first version with [`Forwarded::Health`] and [`LinkState::Refused`].
+pub const HEALTH_PROTOCOL: u16 = 6;
 /// The first version with [`Forwarded::Presence`] and [`Refusal::OtherSite`].
 pub const PRESENCE_PROTOCOL: u16 = 5;
 /// The first version in which a node keeps its store when it meets one that was founded apart, and sends the flags of

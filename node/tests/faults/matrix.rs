@@ -28,7 +28,7 @@ use crate::support::{DiskFault, seed};
 const JOBS_PER_PROCESSOR: usize = 6;
 
 /// The cells that run by default: each role, each fault of a clock or disk, and each kind of damage.
-const SAMPLE: [&str; 17] = [
+const SAMPLE: [&str; 18] = [
     "lone/clock-far-ahead",
     "lone/current-missing",
     "lone/log-cut",
@@ -40,6 +40,7 @@ const SAMPLE: [&str; 17] = [
     "listening-gateway/disk-full",
     "dialing-gateway/disk-hung",
     "dialing-gateway/manifest-cut",
+    "behind-gateway/disk-slow",
     "hub/disk-exhausted",
     "hub/cluster-file-empty",
     "edge/clock-corrected",

@@ -22,6 +22,8 @@ pub(crate) enum Role {
     Member,
     ListeningGateway,
     DialingGateway,
+    /// A member that the other site never meets.
+    BehindGateway,
     /// The node of a hub that an edge uses.
     Hub,
     /// The node of an edge that runs the mirror.
@@ -29,11 +31,12 @@ pub(crate) enum Role {
 }
 
 impl Role {
-    pub(crate) const ALL: [(&str, Self); 6] = [
+    pub(crate) const ALL: [(&str, Self); 7] = [
         ("lone", Self::Lone),
         ("member", Self::Member),
         ("listening-gateway", Self::ListeningGateway),
         ("dialing-gateway", Self::DialingGateway),
+        ("behind-gateway", Self::BehindGateway),
         ("hub", Self::Hub),
         ("edge", Self::Edge),
     ];
@@ -60,6 +63,7 @@ impl Deployment {
             Role::Member => new.add_cluster::<3>("node", None, equip),
             Role::ListeningGateway => new.add_sites::<2, 1>(equip),
             Role::DialingGateway => new.add_sites::<1, 2>(equip),
+            Role::BehindGateway => new.add_sites::<2, 2>(equip),
             Role::Hub => new.add_hub_and_edge::<2, 1>(equip).await?,
             Role::Edge => new.add_hub_and_edge::<1, 2>(equip).await?,
         }
@@ -138,12 +142,15 @@ impl Deployment {
     pub(crate) async fn holder(&self, role: Role) -> Result<usize, String> {
         let id = match role {
             Role::Lone | Role::Member => return Ok(0),
-            Role::ListeningGateway | Role::DialingGateway => {
+            Role::ListeningGateway | Role::DialingGateway | Role::BehindGateway => {
                 // The second node is always at the site that has two.
                 let status = self.nodes[1].get("cluster").await?;
                 let links: Vec<_> =
                     items(&status["links"]).iter().filter(|link| link["up"] == true).collect();
                 let [link] = links[..] else { return Err(format!("{} links are up", links.len())) };
+                if role == Role::BehindGateway {
+                    return Ok(usize::from(link["gateway"] == self.nodes[0].id().await?));
+                }
                 link["gateway"].clone()
             }
             Role::Hub | Role::Edge => {

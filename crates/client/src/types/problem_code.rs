@@ -92,6 +92,8 @@ codes! {
     AuditArchiveMissing = "audit-archive-missing", Note, Nothing;
     AuditIncomplete = "audit-incomplete", Note, Nothing;
     AuditNearLimit = "audit-near-limit", Note, Nothing;
+
+    RemoteFault = "remote-fault", Warning, Nothing;
 }
 
 names! {

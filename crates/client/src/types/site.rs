@@ -22,15 +22,18 @@ pub struct SiteStatus {
     /// second, so a few seconds are normal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag: Option<u64>,
+    /// The same without its unreachable members, unless all are unreachable. Nodes before 0.4 omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reachable_lag: Option<u64>,
     /// The sites to which it has a working link, as far as this node knows.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub linked_to: Vec<String>,
 }
 
 impl SiteStatus {
-    /// The lag in milliseconds, if it is more than a minute. The alert `KvsSiteLagging` has the same limit.
+    /// The lag of its reachable members in milliseconds, if it is more than a minute. The alert `KvsSiteLagging` has the same limit.
     pub fn unusual_lag(&self) -> Option<u64> {
-        self.lag.filter(|lag| *lag > 60_000)
+        self.reachable_lag.or(self.lag).filter(|lag| *lag > 60_000)
     }
 
     /// Whether it is the site of this node.

@@ -11,13 +11,15 @@
 //! The engine may itself be waiting for a hung disk. So its driver refuses the requests of peers, with
 //! [`Refusal::StoreFailed`], and ends the streams of the log and the links.
 
+use serde::{Deserialize, Serialize};
+
 use super::failures::Exchange;
 use super::{Engine, Now, Peer, Phase, Stage, choose};
 use crate::id::NodeId;
 use crate::wire::{Hello, Refusal};
 
 /// Why a node cannot store what it receives. The worst is last.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum DiskFault {
     /// A part of the store cannot be read, so neither can it be replaced.
     Damaged,

@@ -32,12 +32,16 @@ pub(super) struct Arrival {
     pub(super) origin: NodeId,
     sender: NodeId,
     /// Between the origin and this node.
-    links_crossed: u8,
+    pub(super) links_crossed: u8,
     is_over_own_link: bool,
 }
 
 impl Arrival {
-    fn through((sender, peer): (NodeId, &Peer), origin: NodeId, links_crossed: u8) -> Self {
+    pub(super) fn through(
+        (sender, peer): (NodeId, &Peer),
+        origin: NodeId,
+        links_crossed: u8,
+    ) -> Self {
         let is_over_own_link = peer.link.is_some();
         let links_crossed = links_crossed.saturating_add(is_over_own_link.into());
         Self { origin, sender, links_crossed, is_over_own_link }
@@ -60,7 +64,7 @@ impl Engine {
     }
 
     /// The table in the first lines of this file.
-    fn forwards(&self, arrival: Arrival, to: &Peer, now: Now) -> bool {
+    pub(super) fn forwards(&self, arrival: Arrival, to: &Peer, now: Now) -> bool {
         let Some(link) = &to.link else { return arrival.is_over_own_link };
         let is_needed = |site: &SiteName| {
             let report = to.gateway_report(now.uptime);
@@ -140,6 +144,9 @@ impl Engine {
                 self.peers.entry(from).or_default().forwarded_processes = processes;
                 self.note_claims(&claims, now);
             }
+            Forwarded::Health(list) => {
+                self.peers.entry(from).or_default().last_health = Some((list, now.uptime));
+            }
             Forwarded::Repaired(versions) => {
                 self.sites.repaired_at = now.uptime;
                 self.apply_streamed(from, &versions, None, None, now, host)?;
@@ -179,6 +186,7 @@ impl Engine {
         self.sites.next_report_at = now.uptime + REPORT_INTERVAL;
         let arrivals: Vec<Arrival> = self.arrivals(now).collect();
         self.send_presence(&arrivals, now);
+        self.send_health(now);
         let receivers = self.peers.iter().filter(|(_, peer)| peer.takes_forwarded());
         let reports = receivers.map(|(id, peer)| (*id, self.report_for(peer, &arrivals, now)));
         for (id, report) in reports.collect::<Vec<_>>() {

@@ -122,6 +122,8 @@ pub enum Input {
     Disk(Option<DiskFault>),
     /// The fingerprints of the secrets that this node uses, for its [`NodeRecord`].
     Secrets(Vec<String>),
+    /// The codes of the problems of this node's machine, for other sites.
+    Problems(Vec<String>),
     /// A frame of this peer's log has been arriving for a while. Repeated until the frame is complete.
     SlowFrame(NodeId),
     /// The stream of a followed log ended: the peer refused it, or the connection failed.

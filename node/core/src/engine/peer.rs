@@ -13,7 +13,8 @@ use crate::engine::RequestId;
 use crate::engine::status::LogStream;
 use crate::site::SiteName;
 use crate::wire::{
-    GatewayReport, Hello, PRESENCE_PROTOCOL, Process, Refusal, SEEN_PROTOCOL, SITES_PROTOCOL,
+    GatewayReport, HEALTH_PROTOCOL, Health, Hello, PRESENCE_PROTOCOL, Process, Refusal,
+    SEEN_PROTOCOL, SITES_PROTOCOL,
 };
 
 /// How long a followed log may be silent before it counts as interrupted. Peers send a frame every
@@ -35,6 +36,10 @@ pub(super) struct Peer {
     pub(super) forwarded_processes: Vec<Process>,
     /// Whether the last report for this peer had any content.
     pub(super) was_sent_report: bool,
+    /// With the time at which it arrived.
+    pub(super) last_health: Option<(Vec<Health>, Duration)>,
+    /// Whether the last such list for this peer had any content.
+    pub(super) was_sent_health: bool,
     pub(super) hello: Option<Hello>,
     /// The boot id in the last of its hellos which showed that it has data.
     pub(super) boot_with_data: Option<u64>,
@@ -160,6 +165,10 @@ impl Peer {
         self.protocol.is_some_and(|newest| newest >= PRESENCE_PROTOCOL)
     }
 
+    pub(super) fn supports_health(&self) -> bool {
+        self.protocol.is_some_and(|newest| newest >= HEALTH_PROTOCOL)
+    }
+
     pub(super) fn takes_forwarded(&self) -> bool {
         self.can_replicate() && self.has_data() && self.supports_sites()
     }
@@ -245,6 +254,7 @@ impl Peer {
         self.stream = LogStream::Off;
         self.last_frame_at = None;
         self.last_report = None;
+        self.last_health = None;
         self.forwarded_processes.clear();
         self.backlog = 0;
         self.sync_state = PeerSyncState::NotSynced;

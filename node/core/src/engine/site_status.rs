@@ -17,6 +17,8 @@ pub struct SiteReplication {
     /// For another site: this node has all writes of its members that are older. A member whose heartbeats do not
     /// arrive may still accept writes, so it counts too.
     pub lag: Option<Duration>,
+    /// The same for the members that are reachable, unless none is. This shows how well the link keeps up.
+    pub reachable_lag: Option<Duration>,
     /// The sites to which it is known to have a working link.
     pub linked_to: Vec<SiteName>,
 }
@@ -87,13 +89,16 @@ impl Engine {
                 SiteConnection::None
             };
             let lag = members.iter().filter_map(|id| self.lag_behind(*id, now)).max();
+            let lag = lag.filter(|_| connection != SiteConnection::Local);
+            let of_reachable = reachable().filter_map(|id| self.lag_behind(*id, now)).max();
             let linked = pairs.iter().filter(|(one, _)| *one == name);
             SiteReplication {
                 name: name.clone(),
                 connection,
                 members: members.len(),
                 reachable: reachable().count(),
-                lag: lag.filter(|_| connection != SiteConnection::Local),
+                lag,
+                reachable_lag: lag.map(|lag| of_reachable.unwrap_or(lag)),
                 linked_to: linked.map(|(_, other)| (*other).clone()).collect(),
             }
         };

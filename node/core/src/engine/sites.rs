@@ -8,6 +8,7 @@
 //! - [`twins`](super::twins): how copies of a site's disks are kept out.
 //! - [`separation`](super::separation): why a seed at another site does not make the two sites one.
 //! - [`forwarding`](super::forwarding): how writes and heartbeats cross a link once.
+//! - [`health`](super::health): how other sites learn which machine has a fault.
 //! - [`watermarks`](crate::watermarks): how the proofs are relayed on which tombstones are purged.
 //! - [`site_backlog`](super::site_backlog): how a site that restarts catches up before it serves.
 //! - [`site_status`](super::site_status): what people see of all this.
@@ -43,6 +44,8 @@ pub(super) struct Sites {
     pub(super) current_at: BTreeMap<NodeId, Duration>,
     /// See [`Input::Secrets`](super::Input::Secrets).
     pub(super) secrets: Option<Vec<String>>,
+    /// See [`Input::Problems`](super::Input::Problems).
+    pub(super) problems: Vec<String>,
     pub(super) announced_backlog: u8,
     /// When a working link of this site last ended.
     pub(super) link_lost_at: Duration,

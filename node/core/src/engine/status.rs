@@ -71,6 +71,8 @@ pub struct PeerReplication {
     /// Why the two nodes do not replicate.
     pub refusal: Option<Refusal>,
     pub disk_fault: Option<DiskFault>,
+    /// For a member at another site: the codes of the problems of its machine.
+    pub problems: Vec<String>,
     /// Whether it can be reached, and has a store that was founded apart from this one.
     pub is_founded_apart: bool,
     /// The last error of requests to it or of its log, unless they have succeeded since.
@@ -107,7 +109,7 @@ impl ReplicationStatus {
             peer.sync_age = peer.sync_age.map(|known| known + age);
         }
         for site in &mut self.sites {
-            site.lag = None;
+            (site.lag, site.reachable_lag) = (None, None);
         }
         self.links.clear();
         self
@@ -149,15 +151,19 @@ impl Engine {
     fn remote_status(&self, id: NodeId, now: Now) -> PeerReplication {
         let is_arriving = self.arrivals(now).any(|arrival| arrival.origin == id);
         let received_up_to = self.tracker.received_up_to(id);
+        let health = self.health_of(id, now);
+        let measured = self.peers.get(&id).filter(|gateway| gateway.reachable);
+        let measured = measured.and_then(|gateway| gateway.clock_offset(now));
         PeerReplication {
             is_remote: true,
-            disk_fault: self.peers.get(&id).and_then(Peer::disk_fault),
+            disk_fault: health.as_ref().and_then(|health| health.disk_fault),
             reachable: self.is_reachable(id, now),
             newest_format: self.members.node(id).map(|record| record.newest_format),
             stream: if is_arriving { LogStream::Open } else { LogStream::Off },
             synced_up_to: self.tracker.exchanged_up_to(id),
             sync_age: received_up_to.map(|timestamp| now.age_of(timestamp)),
-            clock_offset: self.peers.get(&id).and_then(|gateway| gateway.clock_offset(now)),
+            clock_offset: measured.or_else(|| health.as_ref()?.clock_offset),
+            problems: health.map(|health| health.problems).unwrap_or_default(),
             ..self.peer_status(id, &Peer::default(), now)
         }
     }
@@ -179,6 +185,7 @@ impl Engine {
             newest_format: hello.map(|hello| hello.newest_format),
             refusal: peer.refusal.clone(),
             disk_fault: peer.disk_fault(),
+            problems: Vec::new(),
             is_founded_apart: peer.reachable && peer.of_other_store.is_some(),
             failure: peer.failures.error().cloned(),
             stream: match &peer.stream {

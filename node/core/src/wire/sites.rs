@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{VersionBatch, WireError, decode, encode, join_parts};
 use crate::clock::{Timestamp, UnixMillis};
+use crate::engine::DiskFault;
 use crate::id::NodeId;
 use crate::seen::LogInterval;
 use crate::site::SiteName;
@@ -19,6 +20,21 @@ pub enum Forwarded {
     Report(GatewayReport),
     /// Precedes a report, with the processes of its heartbeats.
     Presence(Presence),
+    /// Replaces the last such list. It is sent once a second while a machine has a fault.
+    Health(Vec<Health>),
+}
+
+/// What is wrong with the machine of a member: see `engine/health.rs`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Health {
+    pub node: NodeId,
+    /// Between that node and the sender.
+    pub links_crossed: u8,
+    pub disk_fault: Option<DiskFault>,
+    /// How far its clock is ahead of the sender's, in milliseconds, if the two disagree.
+    pub clock_offset: Option<i64>,
+    /// The codes that the member reports. They are names, so that later releases can add some.
+    pub problems: Vec<String>,
 }
 
 /// The content of a [`Frame`](super::Frame) of another node.

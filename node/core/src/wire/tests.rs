@@ -287,7 +287,20 @@ fn forwarded() -> impl Strategy<Value = Forwarded> {
                 Claim { process, uptime, linked_for, rivals: vec![!boot_id], is_copy: true };
             Forwarded::Presence(Presence { processes: vec![process], claims: vec![claim] })
         });
-    prop_oneof![writes, report, presence, batch().prop_map(Forwarded::Repaired)]
+    let health = (any::<(u128, u8, Option<i64>)>(), "[a-z-]{0,20}").prop_map(
+        |((id, links_crossed, clock_offset), code)| {
+            let (node, problems) = (NodeId::new(uuid::Uuid::from_u128(id)), vec![code]);
+            let disk_fault = Some(crate::engine::DiskFault::Hung);
+            Forwarded::Health(vec![Health {
+                node,
+                links_crossed,
+                disk_fault,
+                clock_offset,
+                problems,
+            }])
+        },
+    );
+    prop_oneof![writes, report, presence, health, batch().prop_map(Forwarded::Repaired)]
 }
 
 /// Decodes bytes as everything that can arrive.

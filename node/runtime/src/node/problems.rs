@@ -19,6 +19,7 @@ mod log;
 mod memory;
 mod peers;
 mod progress;
+mod remote;
 mod sites;
 mod twins;
 
@@ -49,6 +50,7 @@ const AREAS: &[fn(&Facts<'_>) -> Vec<Problem>] = &[
     memory::problems,
     peers::problems,
     progress::problems,
+    remote::problems,
     sites::problems,
     twins::problems,
 ];

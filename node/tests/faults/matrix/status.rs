@@ -9,7 +9,8 @@ use crate::support::deployment::{Node, eventually, items};
 const OWN_FAULTS: [&str; 3] = ["clock-wrong", "disk-", "store-"];
 
 impl Trial {
-    /// Waits for a problem with one of these words that the victim has, or that another node sees there.
+    /// Waits for a problem with one of these words that the victim has, or that another node sees there. Each node of
+    /// another site must see it.
     pub(super) async fn status_names(&mut self, words: &[&str]) {
         self.check(Law::StatusNames, async |trial| {
             eventually(async || trial.is_named(words).await).await
@@ -22,6 +23,7 @@ impl Trial {
         let mut is_named = false;
         for at in self.healthy() {
             let node = &self.deployment.nodes[at];
+            let mut names_it = false;
             for problem in problems(node).await? {
                 let is_about_victim = problem["node"] == self.ids[self.victim];
                 let is_own_fault =
@@ -33,8 +35,12 @@ impl Trial {
                         describe(&problem)
                     ));
                 }
-                is_named |= is_about_victim && mentions(&problem);
+                names_it |= is_about_victim && mentions(&problem);
             }
+            if !names_it && self.is_at_other_site(node).await? {
+                return Err(format!("{} at another site does not mention {words:?}", node.name));
+            }
+            is_named |= names_it;
         }
         if is_named {
             return Ok(());
@@ -45,6 +51,12 @@ impl Trial {
             .any(mentions)
             .then_some(())
             .ok_or_else(|| format!("no problem mentions {words:?}; it has {listed:?}"))
+    }
+
+    async fn is_at_other_site(&self, node: &Node) -> Result<bool, String> {
+        let status = node.get("cluster").await?;
+        let mut peers = items(&status["peers"]).iter();
+        Ok(peers.any(|peer| peer["id"] == self.ids[self.victim] && peer["remote"] == true))
     }
 
     /// Timestamps lead for hours after a clock was corrected, which stops nothing.

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::site::SiteName;
-use crate::wire::{Forwarded, GatewayReport, Heartbeat, LinkState, PROTOCOL};
+use crate::wire::{Forwarded, GatewayReport, Health, Heartbeat, LinkState, PROTOCOL};
 
 fn site(name: &str) -> SiteName {
     name.parse().unwrap()
@@ -125,4 +125,44 @@ fn a_member_of_a_site_names_the_setting_that_it_lacks_for_a_link() {
     change_members(&mut engine, &mut host, 1);
     let links = engine.status(at(1)).links;
     assert!(matches!(&links[0].state, LinkState::Down(error) if error.contains("`site`")));
+}
+
+/// A [`gateway`] whose link has heartbeats of node 5 of `iad`, and none of node 6.
+fn gateway_with_remote_members(second: u64) -> (Engine, Empty) {
+    let (mut engine, mut host) = gateway();
+    let record =
+        |id| NodeRecord { node: node(id), site: site("iad"), newest_format: 2, secrets: vec![] };
+    host.write_members(&[joined(5), joined(6)], &[record(5), record(6)]).unwrap();
+    change_members(&mut engine, &mut host, 1);
+    let (last_write, current_at) = (Timestamp::MIN, at(second).wall);
+    let heartbeats = vec![Heartbeat { origin: node(5), links_crossed: 0, last_write, current_at }];
+    let report = GatewayReport { heartbeats, ..GatewayReport::default() };
+    let far = engine.peers.get_mut(&node(9)).unwrap();
+    (far.stream, far.last_report) = (LogStream::Open, Some((report, at(second).uptime)));
+    engine.sites.current_at.insert(node(5), at(second).uptime);
+    (engine, host)
+}
+
+#[test]
+fn an_unreachable_member_does_not_hide_the_lag_of_the_others() {
+    let (engine, _) = gateway_with_remote_members(500);
+    let sites = engine.status(at(570)).sites;
+    let iad = sites.iter().find(|found| found.name == site("iad")).unwrap();
+    assert_eq!(iad.reachable_lag, Some(Duration::from_secs(70)));
+    assert!(iad.lag > Some(Duration::from_secs(500)));
+}
+
+#[test]
+fn a_remote_fault_ends_even_if_the_message_of_its_end_is_lost() {
+    let (mut engine, mut host) = gateway_with_remote_members(1);
+    let (disk_fault, problems) = (Some(DiskFault::Full), vec!["log-stalled".to_owned()]);
+    let health =
+        Health { node: node(5), links_crossed: 0, disk_fault, clock_offset: None, problems };
+    let message = Forwarded::Health(vec![health.clone()]);
+    engine.step(Input::Forwarded { peer: node(9), message }, at(1), 0, &mut host);
+    assert_eq!(engine.health_of(node(5), at(20)), Some(Health { links_crossed: 1, ..health }));
+    assert_eq!(
+        [engine.health_of(node(6), at(20)), engine.health_of(node(5), at(21))],
+        [None, None]
+    );
 }

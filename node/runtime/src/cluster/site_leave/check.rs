@@ -83,6 +83,7 @@ mod tests {
             members: 1,
             reachable: 1,
             lag: None,
+            reachable_lag: None,
             linked_to: names.chars().skip(1).map(String::from).collect(),
         };
         let sites: Vec<SiteStatus> = sites.iter().map(site).collect();

@@ -21,6 +21,7 @@ pub(super) fn site(site: &SiteReplication) -> SiteStatus {
         members: site.members as u64,
         reachable: site.reachable as u64,
         lag: site.lag.map(millis),
+        reachable_lag: site.reachable_lag.map(millis),
         linked_to: site.linked_to.iter().map(ToString::to_string).collect(),
     }
 }

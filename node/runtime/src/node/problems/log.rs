@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use kvs_system::logging::{self, Relay};
 
 use super::{Code, Facts, Problem, Severity, Stops, Subject};
@@ -31,7 +32,10 @@ pub(in crate::node) async fn log_changes(node: Arc<Node>) {
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let mut now = Current::new();
-        for problem in node.problems().await.0 {
+        let problems = node.problems().await;
+        // Replication may hang, and the next check tries again.
+        let _ = super::remote::announce(&node, &problems).now_or_never();
+        for problem in problems.0 {
             now.entry((problem.code, problem.subject.clone())).or_default().push(problem);
         }
         only_in(&before, &now).for_each(log_end);

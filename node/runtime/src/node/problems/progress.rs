@@ -19,6 +19,7 @@ pub(super) fn is_symptom(facts: &Facts<'_>, problem: &Problem) -> bool {
         Code::PeerRefused | Code::PeerImpaired | Code::PeerOutOfSync | Code::SiteLagging => {
             own.fault.is_some() || peers(facts).any(has_fault)
         }
+        Code::PeerUnreachable if peers(facts).any(|peer| peer.is_remote && has_fault(peer)) => true,
         Code::Unresponsive | Code::CutOff | Code::MirrorFailing => own.withdrawal().is_some(),
         // A node that has withdrawn knows nothing current about others.
         _ => own.withdrawal().is_some() && problem.subject != Subject::ThisNode,

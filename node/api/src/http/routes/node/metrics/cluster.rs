@@ -145,9 +145,13 @@ fn sites(status: &ClusterStatus, encoder: &mut MetricsEncoder<'_, '_>) -> fmt::R
     encoder.gauges("site_members", "Members of another site", None, each(|site| site.members))?;
     let help = "Members of another site whose heartbeats arrive";
     encoder.gauges("site_members_reachable", help, None, each(|site| site.reachable))?;
-    let lags = others.filter_map(|(labels, site)| Some((labels, seconds(site.lag?))));
+    let lags = others.clone().filter_map(|(labels, site)| Some((labels, seconds(site.lag?))));
     let help = "Age of the point in time up to which this node has all writes of another site";
     encoder.gauges("site_lag", help, SECONDS, lags)?;
+    let lags = others.filter_map(|(labels, site)| Some((labels, seconds(site.reachable_lag?))));
+    let help =
+        "The lag of another site without its unreachable members, unless all are unreachable";
+    encoder.gauges("site_reachable_lag", help, SECONDS, lags)?;
     // Several nodes can report the same link.
     let mut links = BTreeMap::<_, u64>::new();
     for link in &status.links {
