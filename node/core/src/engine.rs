@@ -77,6 +77,7 @@ use crate::watermarks::WatermarkTracker;
 use crate::wire::{Hello, PeerRequest, PeerResponse, RunId};
 
 pub use crate::timekeeper::Now;
+pub use crate::wire::older::allows_rejoin;
 pub use crate::wire::{LogPosition, Phase};
 pub use bootstrap_progress::BootstrapProgress;
 pub use contact::LastContact;
@@ -88,7 +89,6 @@ pub use interface::{
     Config, Effect, ForgetError, Host, Input, LocalStateUpdate, PersistedState, RefusedBy, Report,
     RequestId, ScannedPage, UpgradeError,
 };
-pub use link_checks::allows_rejoin;
 pub use links::{LinkEvent, SiteLink};
 pub use responder::{PeerCheck, ServedRequest, needs_engine, serve};
 pub use rounds::ROUND_INTERVALS;

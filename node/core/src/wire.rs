@@ -12,6 +12,7 @@
 //! allocate more than a bound.
 
 mod encoding;
+pub(crate) mod older;
 mod route;
 mod sites;
 

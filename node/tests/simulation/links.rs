@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use kvs_core::engine::{Input, LinkEvent, Phase};
-use kvs_core::wire::{Forwarded, LinkState, VersionBatch};
+use kvs_core::wire::{Forwarded, VersionBatch};
 use kvs_core::{NodeId, SiteName};
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
@@ -152,8 +152,7 @@ impl World {
     /// The errors of links in the status of a node.
     pub(crate) fn link_errors(&self, at: usize) -> Vec<String> {
         let links = self.status(at).into_iter().flat_map(|status| status.links);
-        let error = |state| if let LinkState::Down(error) = state { Some(error) } else { None };
-        links.filter_map(|link| error(link.state)).collect()
+        links.filter_map(|link| link.state.error().map(str::to_owned)).collect()
     }
 
     /// What a person does whom the status tells that a site has to join again.

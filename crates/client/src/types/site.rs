@@ -67,6 +67,9 @@ pub struct LinkStatus {
     /// Why the link does not work.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// Whether that error ends if this site gives up its store with `kvs cluster rejoin`. Nodes before 0.4 omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub allows_rejoin: Option<bool>,
 }
 
 impl ClusterStatus {

@@ -166,7 +166,9 @@ impl Engine {
         let Stage::Founding(founding, _) = &self.stage else { return None };
         let mut silent_seeds = founding.silent_seeds.clone().unwrap_or_default();
         silent_seeds.extend(self.sites.reported.iter().filter_map(|link| match &link.state {
-            LinkState::Down(error) => Some(format!("{} ({error})", link.address.as_ref()?)),
+            LinkState::Down(error) | LinkState::Refused { error, .. } => {
+                Some(format!("{} ({error})", link.address.as_ref()?))
+            }
             LinkState::Up { .. } => None,
         }));
         Some(Waiting { reason: self.wait_reason(), silent_seeds })

@@ -11,15 +11,8 @@ use crate::members::{ClusterRelation, Member, MemberState, MembershipSummary};
 use crate::site::SiteName;
 use crate::version::{Body, Version};
 use crate::watermarks::Staleness;
-use crate::wire::{Hello, Refusal};
-
-/// Nodes report the error of a link to each other as a text, so this advice in it is what marks such an error.
-const REJOIN: &str = "run `kvs cluster rejoin`";
-
-/// Whether this error of a link ends if this site gives up its store.
-pub fn allows_rejoin(error: &str) -> bool {
-    error.contains(REJOIN)
-}
+use crate::wire::older::REJOIN;
+use crate::wire::{Hello, LinkState, Refusal};
 
 impl Engine {
     /// Why two gateways with data must not replicate. Both decide from the same facts.
@@ -102,10 +95,13 @@ impl Engine {
     /// Has the link with a peer closed, unless the refusal passes by itself.
     pub(super) fn refuse_link(&mut self, id: NodeId, refusal: &Refusal, by: RefusedBy) {
         if let Some(link) = self.peers.get_mut(&id).and_then(|peer| peer.link.as_mut())
-            && let Some(reason) = explain(refusal, by, &link.site)
+            && let Some(error) = explain(refusal, by, &link.site)
         {
-            link.refusal.get_or_insert((reason, self.last_step_at));
-            if is_this_site_outdated(refusal, by) {
+            let is_outdated = is_this_site_outdated(refusal, by);
+            let allows_rejoin = is_outdated || *refusal == Refusal::FoundedApart;
+            let state = LinkState::Refused { error, allows_rejoin };
+            link.refusal.get_or_insert((state, self.last_step_at));
+            if is_outdated {
                 self.sites.refused_by.insert(link.site.clone(), self.last_step_at);
             }
         }

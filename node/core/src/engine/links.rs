@@ -77,7 +77,7 @@ pub(super) struct Link {
     /// A handshake has succeeded on it.
     pub(super) is_accepted: bool,
     /// Why and when one of the gateways refused the other.
-    pub(super) refusal: Option<(String, Duration)>,
+    pub(super) refusal: Option<(LinkState, Duration)>,
 }
 
 /// An address that this node may dial.
@@ -85,7 +85,7 @@ pub(super) struct Link {
 pub(super) struct Address {
     /// The site that last answered there.
     site: Option<SiteName>,
-    error: Option<String>,
+    error: Option<LinkState>,
     is_dialled: bool,
     /// Set while this site has no link to it.
     dial_at: Option<Duration>,
@@ -181,7 +181,8 @@ impl Engine {
 
     fn note_failed_dial(&mut self, address: &str, error: String) {
         if let Some(state) = self.sites.addresses.get_mut(address) {
-            (state.is_dialled, state.error, state.pause) = (false, Some(error), RETRY);
+            (state.is_dialled, state.error, state.pause) =
+                (false, Some(LinkState::Down(error)), RETRY);
         }
     }
 
@@ -207,7 +208,7 @@ impl Engine {
             self.effects.push(Effect::CloseLink(id));
             let error = "the two gateways also reach each other directly; `seed_nodes` must name \
                          only nodes of the own site";
-            return self.note_link_error(link, error.to_owned(), REFUSAL_PAUSE);
+            return self.note_link_error(link, LinkState::Down(error.to_owned()), REFUSAL_PAUSE);
         }
         peer.path = Path::Link;
         if is_unwanted {
@@ -235,14 +236,16 @@ impl Engine {
         };
         match (link.refusal.take(), error) {
             (Some((refusal, _)), _) => self.note_link_error(link, refusal, REFUSAL_PAUSE),
-            (None, Some(error)) => self.note_link_error(link, error, Duration::ZERO),
+            (None, Some(error)) => {
+                self.note_link_error(link, LinkState::Down(error), Duration::ZERO);
+            }
             (None, None) => {}
         }
         self.unreachable(id, now);
         self.send_new_hellos();
     }
 
-    fn note_link_error(&mut self, link: Link, error: String, pause: Duration) {
+    fn note_link_error(&mut self, link: Link, error: LinkState, pause: Duration) {
         match link.address {
             None => drop(self.sites.errors.insert(link.site, (error, self.last_step_at))),
             Some(address) => {
@@ -387,11 +390,10 @@ impl Engine {
             Some(report(Some(&link.site), link.address.as_ref(), state))
         });
         let dialled = self.sites.addresses.iter().filter_map(|(address, state)| {
-            Some(report(state.site.as_ref(), Some(address), LinkState::Down(state.error.clone()?)))
+            Some(report(state.site.as_ref(), Some(address), state.error.clone()?))
         });
         let accepted = self.sites.errors.iter();
-        let accepted = accepted
-            .map(|(site, (error, _))| report(Some(site), None, LinkState::Down(error.clone())));
+        let accepted = accepted.map(|(site, (error, _))| report(Some(site), None, error.clone()));
         up.chain(dialled).chain(accepted).collect()
     }
 }

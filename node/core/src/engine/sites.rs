@@ -23,7 +23,7 @@ use super::{Engine, Host, Now, Peer, Phase};
 use crate::id::NodeId;
 use crate::members::NodeRecord;
 use crate::site::SiteName;
-use crate::wire::{Hello, LinkReport};
+use crate::wire::{Hello, LinkReport, LinkState};
 
 /// Links are looked after this often, and when one changes. To do so in every step would slow down replication.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -35,7 +35,7 @@ pub(super) struct Sites {
     /// See [`Engine::other_sites`].
     pub(super) others: Arc<BTreeSet<SiteName>>,
     /// Why and when the last link that a site has dialled ended.
-    pub(super) errors: BTreeMap<SiteName, (String, Duration)>,
+    pub(super) errors: BTreeMap<SiteName, (LinkState, Duration)>,
     /// When a site last refused this one as stale or removed.
     pub(super) refused_by: BTreeMap<SiteName, Duration>,
     /// The links of this node, as its peers were last told.

@@ -91,6 +91,25 @@ pub enum LinkState {
     },
     /// With the last error.
     Down(String),
+    /// One gateway has refused the other.
+    Refused {
+        error: String,
+        /// Whether that ends if the reporting site gives up its store.
+        allows_rejoin: bool,
+    },
+}
+
+impl LinkState {
+    pub fn error(&self) -> Option<&str> {
+        match self {
+            Self::Up { .. } => None,
+            Self::Down(error) | Self::Refused { error, .. } => Some(error),
+        }
+    }
+
+    pub const fn allows_rejoin(&self) -> bool {
+        matches!(self, Self::Refused { allows_rejoin: true, .. })
+    }
 }
 
 /// What twins are found by: see `engine/twins.rs`. It is also a part of the greeting of a link, as JSON.

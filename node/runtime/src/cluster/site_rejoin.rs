@@ -39,7 +39,10 @@ pub enum RejoinSiteError {
 
 /// Why another site refuses the store of this one, if a rejoin would end that.
 pub fn refusal_of_site(status: &ClusterStatus) -> Option<&str> {
-    status.links.iter().filter_map(|link| link.error.as_deref()).find(|error| allows_rejoin(error))
+    status.links.iter().find_map(|link| {
+        let error = link.error.as_deref()?;
+        link.allows_rejoin.unwrap_or_else(|| allows_rejoin(error)).then_some(error)
+    })
 }
 
 impl Cluster {

@@ -6,7 +6,6 @@ use std::sync::PoisonError;
 use kvs_config::{PEER_PORT_OFFSET, Seed, Settings};
 use kvs_core::engine::{Phase, ReplicationStatus};
 use kvs_core::failure_detector::{SeedFailure, SeedState};
-use kvs_core::wire::LinkState;
 
 use super::{Cluster, ClusterSlot};
 
@@ -47,7 +46,7 @@ impl Cluster {
             Some(format!("it cannot join through {name}: {}", peer.refusal.as_ref()?))
         }));
         for link in &status.links {
-            if let (Some(address), LinkState::Down(error)) = (&link.address, &link.state) {
+            if let (Some(address), Some(error)) = (&link.address, link.state.error()) {
                 let part = format!("no link to {address}: {error}");
                 // Each node of the site reports its own attempts.
                 if !parts.contains(&part) {

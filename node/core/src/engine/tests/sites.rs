@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::site::SiteName;
-use crate::wire::{Forwarded, GatewayReport, Health, Heartbeat, LinkState, PROTOCOL};
+use crate::wire::{Forwarded, GatewayReport, Health, Heartbeat, LinkState, PROTOCOL, older};
 
 fn site(name: &str) -> SiteName {
     name.parse().unwrap()
@@ -68,7 +68,13 @@ fn even_an_unused_store_does_not_give_way_over_a_link() {
     run_until(&mut engine, &mut host, 4);
     assert!(!engine.stopped && !engine.is_gateway());
     let links = engine.status(at(4)).links;
-    assert!(matches!(&links[0].state, LinkState::Down(error) if error.contains("founded apart")));
+    assert!(links[0].state.error().unwrap().contains("founded apart"));
+    assert!(links[0].state.allows_rejoin());
+    let mut of_older_node = links[0].clone();
+    older::encode(&mut of_older_node);
+    assert!(matches!(of_older_node.state, LinkState::Down(_)));
+    older::decode(&mut of_older_node);
+    assert_eq!(of_older_node, links[0]);
 }
 
 #[test]

@@ -62,7 +62,7 @@ fn log_link(link: &LinkReport) {
         LinkState::Up { remote_gateway, .. } => {
             tracing::info!(site, address, %remote_gateway, "a link to another site is up");
         }
-        LinkState::Down(error) => {
+        LinkState::Down(error) | LinkState::Refused { error, .. } => {
             tracing::warn!(site, address, error, "a link to another site is down");
         }
     }

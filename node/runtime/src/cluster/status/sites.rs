@@ -29,7 +29,7 @@ pub(super) fn site(site: &SiteReplication) -> SiteStatus {
 pub(super) fn link(link: &LinkReport) -> LinkStatus {
     let (remote_gateway, error) = match &link.state {
         LinkState::Up { remote_gateway, .. } => (Some(remote_gateway.uuid()), None),
-        LinkState::Down(error) => (None, Some(error.clone())),
+        LinkState::Down(error) | LinkState::Refused { error, .. } => (None, Some(error.clone())),
     };
     LinkStatus {
         site: link.site.as_ref().map(ToString::to_string),
@@ -37,6 +37,7 @@ pub(super) fn link(link: &LinkReport) -> LinkStatus {
         up: error.is_none(),
         gateway: link.gateway.uuid(),
         remote_gateway,
+        allows_rejoin: error.is_some().then(|| link.state.allows_rejoin()),
         error,
     }
 }

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use kvs_client::full::{ClusterStatus, LinkStatus, SiteStatus};
 use kvs_core::engine::Twin;
+use kvs_core::wire::LinkState;
 use kvs_system::format::duration;
 
 use super::{Code, Facts, Problem};
@@ -14,7 +15,10 @@ pub(super) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
     let seeds = facts.node.cluster().map(Cluster::seeds_at_other_sites).unwrap_or_default();
     // A copy has no link to repair.
     let is_copy = facts.replication.as_ref().is_some_and(|status| status.twin == Some(Twin::Copy));
-    let served = facts.served_cluster().filter(|_| !is_copy).into_iter().flat_map(of_cluster);
+    let mut links = facts.replication.iter().flat_map(|status| &status.links);
+    let has_refusal = links.any(|link| matches!(link.state, LinkState::Refused { .. }));
+    let served = facts.served_cluster().filter(|_| !is_copy);
+    let served = served.into_iter().flat_map(|status| of_cluster(status, has_refusal));
     seeds.into_iter().map(wrong_seed).chain(served).collect()
 }
 
@@ -26,12 +30,12 @@ fn wrong_seed(address: SocketAddr) -> Problem {
     )
 }
 
-fn of_cluster(status: &ClusterStatus) -> Vec<Problem> {
-    let sites = status.sites.iter().filter_map(|site| of_site(site, &status.links));
+fn of_cluster(status: &ClusterStatus, has_refusal: bool) -> Vec<Problem> {
+    let sites = status.sites.iter().filter_map(|site| of_site(site, has_refusal));
     sites.chain(of_links(&status.links)).chain(different_secrets(status)).collect()
 }
 
-fn of_site(site: &SiteStatus, links: &[LinkStatus]) -> Option<Problem> {
+fn of_site(site: &SiteStatus, has_refusal: bool) -> Option<Problem> {
     let name = &site.name;
     let problem = if site.is_connected() {
         let lag = duration(site.unusual_lag()? / 1_000);
@@ -44,16 +48,14 @@ fn of_site(site: &SiteStatus, links: &[LinkStatus]) -> Option<Problem> {
         )
     } else {
         let cause = format!("the site {name} is not connected");
-        Problem::new(Code::SiteUnreachable, cause, how_to_connect(name, links))
+        Problem::new(Code::SiteUnreachable, cause, how_to_connect(name, has_refusal))
     };
     Some(problem.about_site(name))
 }
 
-fn how_to_connect(site: &str, links: &[LinkStatus]) -> String {
-    // A site that refuses this one is not lost, and this one may be the one that has to give way. Nodes of all
-    // releases tell each other the error of a link only as text, and those before 0.3 have the second wording.
-    let mut errors = links.iter().filter_map(|link| link.error.as_ref());
-    if errors.any(|error| error.contains("rejoin") || error.contains("join again")) {
+fn how_to_connect(site: &str, has_refusal: bool) -> String {
+    // A site that refuses this one is not lost, and this one may be the one that has to give way.
+    if has_refusal {
         return "follow the errors of the links in `kvs site list`".to_owned();
     }
     format!(
