@@ -172,6 +172,7 @@ impl<H: Host> Mirror<H> {
             self.reported = None;
         }
         self.state.status.error = fault.map(|fault| fault.to_string()).or(self.problem());
+        self.state.is_starting = false;
         // The other nodes of the edge show what is saved.
         if self.state.status.error != saved
             && let Err(fault) = self.save().await

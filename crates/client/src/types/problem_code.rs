@@ -94,6 +94,7 @@ codes! {
     AuditNearLimit = "audit-near-limit", Note, Nothing;
 
     RemoteFault = "remote-fault", Warning, Nothing;
+    EdgesSilent = "edges-silent", Note, Nothing;
 }
 
 names! {

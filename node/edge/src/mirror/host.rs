@@ -131,6 +131,9 @@ pub struct State {
     /// Whether pulled changes were written since the last whole answer, so that the store may have half of a deployment.
     #[serde(default)]
     pub is_partial: bool,
+    /// Whether the error of the status only says that the mirror has yet to make its first attempt.
+    #[serde(default)]
+    pub is_starting: bool,
     /// Whether the last invitation is shared.
     #[serde(default)]
     pub is_shared: bool,

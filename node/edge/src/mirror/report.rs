@@ -90,6 +90,7 @@ impl<H: Host> Mirror<H> {
         let is_clock_wrong = now.since(hub.time).max(hub.time.since(now)) > MAX_CLOCK_DIFFERENCE;
         let interval =
             if is_clock_wrong || hub.is_replaced { RECHECK_INTERVAL } else { REPORT_INTERVAL };
+        self.state.is_starting = false;
         self.reported = Some(Reported {
             due: if has_news { uptime } else { uptime + interval },
             sent: uptime,

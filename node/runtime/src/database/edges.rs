@@ -3,14 +3,17 @@
 mod known;
 mod record;
 mod routes;
+mod silence;
 pub mod terms;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
+use kvs_core::timekeeper::Now;
 use kvs_core::{Key, Timestamp, UserId, Version, rules};
 use kvs_edge::mirror::State;
 use kvs_edge::status::Direction;
+use kvs_storage::clock::NodeClock;
 use kvs_storage::records;
 use kvs_storage::store::{Read, StoreError, rows};
 use kvs_storage::writer::{CommitObserver, Outcome};
@@ -20,6 +23,7 @@ pub use self::known::{KnownEdges, Received};
 use self::record::FOLDER;
 pub use self::record::{EdgeRecord, OwnMirror, StoredReport};
 pub use self::routes::Routes;
+pub use self::silence::Arrival;
 
 #[derive(Debug, Default)]
 pub struct Edges {
@@ -30,13 +34,24 @@ pub struct Edges {
     /// [`State::is_partial`] of the saved state.
     is_partial: watch::Sender<bool>,
     administration: Mutex<()>,
+    /// `None` if the store is only inspected.
+    clock: Option<Arc<NodeClock>>,
 }
 
 impl Edges {
     pub(crate) fn load(store: &dyn Read) -> Result<Self, StoreError> {
-        let edges = Self::default();
+        Self::resume(store, Timestamp::MIN, None)
+    }
+
+    /// For a node that has stopped with the timestamp `last`.
+    pub(super) fn resume(
+        store: &dyn Read,
+        last: Timestamp,
+        clock: Option<Arc<NodeClock>>,
+    ) -> Result<Self, StoreError> {
+        let edges = Self { clock, ..Self::default() };
         for (row_key, version) in records::versions_in(store, rows::system_range(FOLDER)?)? {
-            edges.update(&rows::record_of(&row_key)?.key, &version);
+            edges.update(&rows::record_of(&row_key)?.key, &version, last.millis().into());
         }
         Ok(edges)
     }
@@ -101,14 +116,14 @@ impl Edges {
         limit().unwrap_or(Timestamp::MAX)
     }
 
-    fn update(&self, key: &Key, version: &Version) {
+    fn update(&self, key: &Key, version: &Version, now: Now) {
         if !kvs_edge::is_within(key.as_str(), FOLDER) {
             return;
         }
         let Some(record) = rules::parse(version) else { return };
         let is_assignment = matches!(record, EdgeRecord::Grant(..) | EdgeRecord::Authority(_));
         let mut known = self.write();
-        known.apply(record, version);
+        known.apply(record, version, now);
         let is_partial = known.own.as_ref().is_some_and(|own| own.state.is_partial);
         self.is_partial.send_if_modified(|was| std::mem::replace(was, is_partial) != is_partial);
         drop(known);
@@ -120,8 +135,9 @@ impl Edges {
 
 impl CommitObserver for Edges {
     fn committed(&self, outcome: &Outcome) {
+        let Some(clock) = &self.clock else { return };
         for (key, version) in &outcome.system {
-            self.update(key, version);
+            self.update(key, version, clock.read());
         }
     }
 }

@@ -88,7 +88,7 @@ impl Opened {
         let authenticator = Arc::new(authenticator(&settings, &*store, clock.clone())?);
         let metadata = Arc::new(MetaKeys::load(&*store)?);
         let schemas = Arc::new(Schemas::load(&*store)?);
-        let edges = Arc::new(Edges::load(&*store)?);
+        let edges = Arc::new(Edges::resume(&*store, state.clock_floor, Some(clock.clone()))?);
         let deployments = Arc::new(Deployments::load(&*store)?);
         rebuild(&store, &digest, &state)?;
         let (writer, thread) = writer::start(WriterParts {

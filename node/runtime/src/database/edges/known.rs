@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use foldhash::HashMap;
+use kvs_core::timekeeper::Now;
 use kvs_core::{UnixMillis, UserId, Version};
 use kvs_edge::delivery::EdgeTag;
 use kvs_edge::fleet::Route;
@@ -16,6 +18,7 @@ use kvs_edge::status::{Direction, SILENT_AFTER};
 use tokio::sync::Mutex;
 
 use super::record::SHARED_REPORT_LIFETIME;
+use super::silence::Arrival;
 use super::terms::{EnrolmentTerms, Secret, Terms, authority_id};
 use super::{EdgeRecord, OwnMirror, Routes, StoredReport};
 
@@ -32,6 +35,8 @@ pub struct KnownEdges {
     pub running: Option<State>,
     /// Why this node cannot run the mirror.
     pub obstacle: Option<String>,
+    /// Whether this node is about to run the mirror, so that the saved status is that of an earlier run.
+    pub is_starting: bool,
     /// Without the prefixes that are drained.
     pub terms: BTreeMap<UserId, Arc<Terms>>,
     pub enrolments: BTreeMap<UserId, EnrolmentTerms>,
@@ -46,7 +51,7 @@ pub struct KnownEdges {
     pub pushers: HashMap<String, Vec<UserId>>,
     pub reports: BTreeMap<UserId, BTreeMap<Option<String>, Received>>,
     /// [`EdgeRecord::Displaced`], with its timestamp.
-    displaced: BTreeMap<UserId, (Box<Report>, UnixMillis)>,
+    displaced: BTreeMap<UserId, (Box<Report>, UnixMillis, Arrival)>,
 }
 
 #[derive(Clone, Debug)]
@@ -58,12 +63,18 @@ pub struct Received {
     pub at: UnixMillis,
     /// Whether it is known to have gone to a node whose release takes no confirmations of deployments.
     pub is_of_old_node: bool,
+    pub arrival: Arrival,
     expires: Option<UnixMillis>,
 }
 
 impl Received {
     pub fn is_valid(&self, now: UnixMillis) -> bool {
         self.expires.is_none_or(|expires| now < expires)
+    }
+
+    /// A machine of a shared invitation leaves the list after a long silence, and then no longer has to confirm deployments.
+    pub fn is_listed(&self, uptime: Duration) -> bool {
+        self.expires.is_none() || self.arrival.silence(uptime) < SHARED_REPORT_LIFETIME
     }
 
     /// What stands for the store of this report in the receipts of deployments.
@@ -110,9 +121,9 @@ impl KnownEdges {
     }
 
     /// The machine of a second store that still reports under this name, and may not push.
-    pub fn displaced(&self, user: UserId, now: UnixMillis) -> Option<&str> {
-        let (report, at) = self.displaced.get(&user)?;
-        (now.since(*at) < SILENT_AFTER && !self.has_reported_since(&report.store, *at))
+    pub fn displaced(&self, user: UserId, uptime: Duration) -> Option<&str> {
+        let (report, at, arrival) = self.displaced.get(&user)?;
+        (arrival.silence(uptime) < SILENT_AFTER && !self.has_reported_since(&report.store, *at))
             .then_some(&report.machine)
     }
 
@@ -135,7 +146,7 @@ impl KnownEdges {
         reports.filter_map(|last| last.report.profile.as_ref())
     }
 
-    pub(super) fn apply(&mut self, record: EdgeRecord, version: &Version) {
+    pub(super) fn apply(&mut self, record: EdgeRecord, version: &Version, now: Now) {
         match record {
             EdgeRecord::Own(own) => {
                 let state = own.as_ref().map(|own| &own.state);
@@ -153,10 +164,11 @@ impl KnownEdges {
                 self.authorities.insert(authority_id(&pem), pem);
             }
             EdgeRecord::Report(user, machine, stored) => {
-                self.add_report(user, machine, *stored, version);
+                self.add_report(user, machine, *stored, version, now);
             }
             EdgeRecord::Displaced(user, report) => {
-                drop(self.displaced.insert(user, (report, version.timestamp.millis())));
+                let at = version.timestamp.millis();
+                self.displaced.insert(user, (report, at, Arrival::new(at, now)));
             }
             EdgeRecord::Receipt(user, receipt) => drop(self.receipts.insert(user, receipt)),
             EdgeRecord::Secret(user, secret) => drop(self.secrets.insert(user, secret)),
@@ -189,6 +201,7 @@ impl KnownEdges {
         machine: Option<String>,
         stored: StoredReport,
         version: &Version,
+        now: Now,
     ) {
         let (StoredReport { mut report, current_at, interleaved }, at) =
             (stored, version.timestamp.millis());
@@ -196,12 +209,12 @@ impl KnownEdges {
         let implied = (current_at.is_none() && report.error.is_none()).then_some(at);
         let is_of_old_node = recover_confirms(&mut report) || implied.is_some();
         let (current_at, expires) = (current_at.or(implied), version.expires_at);
-        let received = Received { report, current_at, interleaved, at, is_of_old_node, expires };
+        let arrival = Arrival::new(at, now);
+        let received =
+            Received { report, current_at, interleaved, at, is_of_old_node, arrival, expires };
         let reports = self.reports.entry(user).or_default();
         if reports.insert(machine, received).is_none() {
-            reports.retain(|machine, other| {
-                machine.is_none() || at.since(other.at) < SHARED_REPORT_LIFETIME
-            });
+            reports.retain(|_, other| other.at >= at || other.is_listed(now.uptime));
         }
     }
 }

@@ -24,7 +24,7 @@ use crate::database::edges::OwnMirror;
 use crate::node::Node;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-pub(in crate::node) const STARTING: &str = "the mirror is starting";
+pub(super) const STARTING: &str = "the mirror is starting";
 
 pub(in crate::node) fn start(node: &Arc<Node>) {
     let path = node.database.settings().edge_file.clone();
@@ -124,9 +124,8 @@ impl Runner {
         if let Some(own) = &known.own {
             self.saved.clone_from(own);
         }
-        if has_turn == Ok(true) && known.running.is_none() {
-            // The saved status is that of an earlier run.
-            known.obstacle.get_or_insert_with(|| STARTING.to_owned());
+        known.is_starting = has_turn == Ok(true) && known.running.is_none();
+        if known.is_starting {
             return true;
         }
         known.obstacle = has_turn.clone().err().or(unreadable);
@@ -224,6 +223,7 @@ async fn take_over(
         Some(found) => own.state.recover(found, invitation, since),
         None => own.state.follow(invitation, since),
     }
+    own.state.is_starting = true;
     let status = &mut own.state.status;
     status.error = Some(STARTING.to_owned());
     if own.runner.is_some_and(|runner| !node.knows_member(runner)) {
@@ -234,6 +234,7 @@ async fn take_over(
     let mut mirror = Mirror::new(host, own.state);
     // This also waits for the last writes of an earlier mirror on this node.
     mirror.save().await?;
-    node.database.edges().write().obstacle = None;
+    let mut known = node.database.edges().write();
+    (known.obstacle, known.is_starting) = (None, false);
     Ok(mirror)
 }

@@ -10,6 +10,7 @@ use kvs_edge::mirror::State;
 use kvs_edge::status::{Direction, Edge, EdgeStatus, SILENT_AFTER};
 use kvs_storage::caller::Caller;
 
+use super::runner::STARTING;
 use crate::database::ReadError;
 use crate::database::edges::Received;
 use crate::database::edges::terms::Terms;
@@ -57,7 +58,10 @@ impl Node {
             (silence > SILENT_AFTER).then(|| "there is no recent contact with the hub".to_owned());
         // The task that notes obstacles may itself be waiting for the disk.
         let disk = self.database.disk().withdrawal().map(|fault| fault.reason().to_owned());
-        state.status.error = disk.or(obstacle).or(state.status.error).or(silent);
+        let obstacle = disk.or(obstacle);
+        state.is_starting = obstacle.is_none() && (known.is_starting || state.is_starting);
+        let starting = state.is_starting.then(|| STARTING.to_owned());
+        state.status.error = obstacle.or(starting).or(state.status.error).or(silent);
         Some(state)
     }
 
@@ -78,16 +82,17 @@ impl Node {
     /// In the same order. The writer waits meanwhile.
     pub fn visit_edges(&self, mut visit: impl FnMut(ListedEdge<'_>)) {
         let Some(known) = self.database.edges().read() else { return };
-        let (directory, now) = (self.database.authenticator().directory(), self.database.times());
+        // Arrivals have the uptime of this clock.
+        let now = self.database.clock().read();
+        let directory = self.database.authenticator().directory();
         for user in directory.users(now.time) {
             let Some(terms) = known.terms.get(&user.id) else { continue };
-            let displaced = known.displaced(user.id, now.timestamp);
+            let displaced = known.displaced(user.id, now.uptime);
             let reports = known.reports.get(&user.id).into_iter().flatten();
             let reports = reports
                 .filter(|(machine, _)| machine.is_some() == terms.grant.shared)
                 .map(|(_, last)| last);
-            // A machine that a jump of the clock took off the list would no longer have to confirm deployments.
-            let mut valid = reports.clone().filter(|last| last.is_valid(now.safe)).peekable();
+            let mut valid = reports.clone().filter(|last| last.is_listed(now.uptime)).peekable();
             if valid.peek().is_none() {
                 // The last machine of a shared invitation stays silent.
                 visit(ListedEdge {
@@ -116,12 +121,13 @@ impl ListedEdge<'_> {
 
     /// A single report in between may be one of its own that was delayed.
     pub fn clone_error(&self) -> Option<&'static str> {
-        let earlier = self.last?.interleaved.get(1)?;
-        (self.now.timestamp.since(*earlier) < SILENT_AFTER).then_some(CLONED)
+        let last = self.last?;
+        let before = last.at.since(*last.interleaved.get(1)?);
+        (before + last.arrival.silence(self.now.uptime) < SILENT_AFTER).then_some(CLONED)
     }
 
     pub fn is_silent(&self) -> bool {
-        self.last.is_some_and(|last| self.now.timestamp.since(last.at) > SILENT_AFTER)
+        self.last.is_some_and(|last| last.arrival.silence(self.now.uptime) > SILENT_AFTER)
     }
 }
 

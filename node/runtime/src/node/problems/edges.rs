@@ -1,19 +1,46 @@
-//! Problems of an edge with its hub.
+//! Problems of an edge with its hub, and of a hub with its edges.
 
 use super::{Code, Facts, Problem};
-use crate::node::edge::runner::STARTING;
+use crate::node::Node;
+
+/// How many silent edges the problem names.
+const NAMED: usize = 3;
 
 pub(super) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
-    let state = facts.node.mirror_state().filter(|_| facts.node.is_synced());
-    let Some(error) = state.and_then(|state| state.status.error) else { return Vec::new() };
-    if error == STARTING {
+    if !facts.node.is_synced() {
+        return Vec::new();
+    }
+    of_mirror(facts.node).into_iter().chain(silent_edges(facts.node)).collect()
+}
+
+fn of_mirror(node: &Node) -> Option<Problem> {
+    let state = node.mirror_state()?;
+    if state.is_starting {
         let cause = "this edge is not in sync with its hub yet: the mirror is starting";
-        return vec![Problem::new(Code::MirrorStarting, cause, "follow it with `kvs edge status`")];
+        return Some(Problem::new(Code::MirrorStarting, cause, "follow it with `kvs edge status`"));
     }
     let problem = Problem::new(
         Code::MirrorFailing,
         "this edge is not in sync with its hub",
         "correct the error that `kvs edge status` shows; the edge keeps trying",
     );
-    vec![problem.with_unlogged_detail(error)]
+    Some(problem.with_unlogged_detail(state.status.error?))
+}
+
+/// This is only a note: edges are made to be offline, and one that is switched off must not degrade its hub.
+fn silent_edges(node: &Node) -> Option<Problem> {
+    let (mut names, mut others) = (Vec::new(), 0_usize);
+    node.visit_edges(|edge| match edge.is_silent() && !edge.user.disabled {
+        true if names.len() < NAMED => names.push(edge.user.name.to_string()),
+        true => others += 1,
+        false => {}
+    });
+    names.extend((others > 0).then(|| format!("and {others} more")));
+    (!names.is_empty()).then(|| {
+        Problem::new(
+            Code::EdgesSilent,
+            format!("edges have not reported for more than eleven minutes: {}", names.join(", ")),
+            "see `kvs edge list`; unless they are offline on purpose, run `kvs edge status` there",
+        )
+    })
 }
