@@ -16,7 +16,7 @@ func (s *stream) decode(e event) (Change, error) {
 		return Change{Op: op}, nil
 	case opMetadata, opRights:
 		return Change{Op: op}, nil
-	case OpCaughtUp, opSettled, "cut-off":
+	case OpCaughtUp, opSettled, "cut-off", "stale":
 		var data signal
 		if err := json.Unmarshal(e.data, &data); err != nil {
 			return Change{}, err
@@ -24,6 +24,8 @@ func (s *stream) decode(e event) (Change, error) {
 		return s.decodeSignal(op, data), nil
 	case "in-contact":
 		s.cutOffAt = time.Time{}
+	case "fresh":
+		s.staleAt = time.Time{}
 	}
 	// A heartbeat confirms the content only if no change has followed the last mark.
 	if s.isSettled {
@@ -54,6 +56,8 @@ func (s *stream) decodeSignal(op Op, data signal) Change {
 		if s.isSettled = isWhole; !isWhole {
 			op = opLagging
 		}
+	case "stale":
+		s.staleAt, op = time.Now().Add(-time.Duration(data.Seconds)*time.Second), ""
 	default:
 		s.cutOffAt, op = time.Now().Add(-time.Duration(data.Seconds)*time.Second), ""
 	}

@@ -1,6 +1,7 @@
 package kvs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -100,6 +101,7 @@ func (f *follower) step(change Change, err error) {
 		if change.Op == opSettled || change.Op == opLagging || change.Op == OpCaughtUp {
 			changes = f.settle(change.Op)
 		}
+		f.noteStale()
 		f.noteCutOff()
 	}
 	if changes = f.withExpired(changes); changes != nil || f.status != before {
@@ -247,6 +249,15 @@ func (f *follower) removeUnlisted() {
 	}
 }
 
+func (f *follower) noteStale() {
+	if at := f.stream.staleAt; !at.IsZero() && f.status.isLoaded {
+		f.status.err = cmp.Or(f.status.err, errStale)
+		if at.Before(f.status.currentAt) {
+			f.status.currentAt = at
+		}
+	}
+}
+
 func (f *follower) noteCutOff() {
 	if at := f.stream.cutOffAt; !at.IsZero() {
 		f.status.err, f.wasCutOff, f.contactAt = errCutOff, true, time.Time{}
@@ -290,7 +301,7 @@ func (f *follower) logFailure(kind string) {
 
 // kindOf tells apart the failures that need different remedies. All others count as one outage.
 func kindOf(err error) string {
-	for _, kind := range []error{errLagging, errCutOff, errCatchingUp, errInvalidEvent, errCertificateRefused} {
+	for _, kind := range []error{errLagging, errCutOff, errStale, errCatchingUp, errInvalidEvent, errCertificateRefused} {
 		if errors.Is(err, kind) {
 			return kind.Error()
 		}

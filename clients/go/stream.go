@@ -20,6 +20,7 @@ const (
 var (
 	errSilent = errors.New("the node sends no heartbeats")
 	errCutOff = errors.New("the node reaches no other member")
+	errStale  = errors.New("the node is an edge that is not in sync with its hub")
 
 	errInvalidEvent = errors.New("invalid event")
 )
@@ -33,7 +34,9 @@ type stream struct {
 	hasSearched  bool
 	// The node's last contact with another member, or zero while it has contact.
 	cutOffAt time.Time
-	orders   orders
+	// When the keys at an edge last followed its hub, or zero while they do.
+	staleAt time.Time
+	orders  orders
 
 	// The preferences of a live copy. During a reload, reloadFrom is the cursor that it had before.
 	isForCopy, isStrict bool
@@ -182,7 +185,7 @@ func (s *stream) open(ctx context.Context) (response *http.Response, err error) 
 		defer response.Body.Close()
 		return nil, s.transport.errorFor(response)
 	}
-	s.cutOffAt = time.Time{}
+	s.cutOffAt, s.staleAt = time.Time{}, time.Time{}
 	if header := response.Header.Get("Kvs-Cut-Off"); header != "" {
 		s.cutOffAt = time.Now().Add(-seconds(header))
 		if s.cursor == FromStart && !s.hasSearched {

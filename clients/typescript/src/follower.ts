@@ -1,15 +1,14 @@
 import { Cache, type Snapshot, type Storage } from "./cache.js";
 import { Content, type Publication } from "./content.js";
 import { KvsError, UnavailableError } from "./errors.js";
+import { Lapse } from "./lapses.js";
 import { barePrefix, keyPath } from "./request.js";
 import { isMisrouted, remedyFor } from "./retry.js";
 import { Serial } from "./serial.js";
-import { CUT_OFF, UNDECODABLE, type Update } from "./stream.js";
+import type { Update } from "./stream.js";
 import { atMost, link } from "./time.js";
 import { describe } from "./warnings.js";
 
-const LAGGING = "the copy lags behind the node, or may have only a part of a batch";
-const CATCHING_UP = "the node is catching up after it was cut off";
 /** The milliseconds between two searches for expired values. */
 const EXPIRY_INTERVAL = 1000;
 /** A copy that is older, in milliseconds, may be the one that lags, and so repairs no cache file. */
@@ -139,13 +138,15 @@ export class Follower {
   }
 
   /** Takes an update or a failure of the stream. Returns the keys that turned out to be hidden. */
-  receive(update: Update | KvsError, cutOffAt?: number): string[] {
+  receive(update: Update | KvsError, cutOffAt?: number, staleAt?: number): string[] {
     const [wasCurrentAt, before] = [this.currentAt, this.content.entries];
     const publication = update instanceof KvsError ? undefined : this.content.apply(update, cutOffAt);
+    if (publication && staleAt !== undefined) this.content.currentAt = Math.min(this.content.currentAt, staleAt);
     if (update instanceof KvsError) this.#report(update);
-    else if (cutOffAt !== undefined) this.#report(new KvsError(CUT_OFF));
-    else if (this.content.isCatchingUp) this.#report(new KvsError(CATCHING_UP));
-    else if (publication) this.#report(this.content.isLagging ? new KvsError(LAGGING) : undefined);
+    else if (cutOffAt !== undefined) this.#report(new Lapse("cut-off"));
+    else if (this.content.isCatchingUp) this.#report(new Lapse("catching-up"));
+    else if (publication && this.content.isLagging) this.#report(new Lapse("lagging"));
+    else if (publication) this.#report(staleAt === undefined ? undefined : new Lapse("stale"));
     const { names = [], hidden = [], endsLoad = false } = publication ?? {};
     // Only a load that replaces the content has a new map.
     if (before !== this.content.entries && before.size && !this.content.entries.size) {
@@ -220,5 +221,5 @@ export class Follower {
 /** The errors of one outage vary, but are logged as one. */
 function kindOfError(error: KvsError): string {
   if (remedyFor(error) === "give-up") return error.code;
-  return [CUT_OFF, CATCHING_UP, LAGGING, UNDECODABLE].find((text) => error.message.startsWith(text)) ?? "outage";
+  return error instanceof Lapse ? error.kind : "outage";
 }

@@ -1,4 +1,5 @@
 import type { Follower, Origin } from "./follower.js";
+import { Lapse } from "./lapses.js";
 import { Stream } from "./stream.js";
 import type { Transport } from "./transport.js";
 
@@ -23,8 +24,10 @@ async function read(transport: Transport, follower: Follower): Promise<never> {
   });
   while (true) {
     for await (const update of stream.follow(follower.signal)) {
-      stream.forget(follower.receive(update, stream.cutOffAt));
-      if (!follower.error && content.isReloadDue) break;
+      stream.forget(follower.receive(update, stream.cutOffAt, stream.staleAt));
+      // Permissions can also change at an edge that is offline.
+      const isOnlyStale = follower.error instanceof Lapse && follower.error.kind === "stale";
+      if ((!follower.error || isOnlyStale) && content.isReloadDue) break;
     }
     stream.reload();
   }

@@ -1,5 +1,6 @@
 import { KvsError } from "./errors.js";
 import { parse } from "./json.js";
+import { Lapse } from "./lapses.js";
 import { Orders } from "./orders.js";
 import { keyPath } from "./request.js";
 import { backoff, CUT_OFF_TURN } from "./retry.js";
@@ -9,8 +10,6 @@ import { link, sleep, within } from "./time.js";
 import { bodyOf, type Transport } from "./transport.js";
 import { type Change, type Fields, toPut } from "./values.js";
 
-export const CUT_OFF = "the node reaches no other member";
-export const UNDECODABLE = "an event cannot be decoded";
 /** The milliseconds of three heartbeats. */
 const MAX_SILENCE = 6000;
 
@@ -36,6 +35,8 @@ export interface Copy {
 export class Stream {
   /** The node's last contact with another member, unless it has contact. */
   cutOffAt: number | undefined;
+  /** When the keys at an edge last followed its hub, unless they do. */
+  staleAt: number | undefined;
   readonly #path: string;
   #node: string;
   #needsSession: boolean;
@@ -104,7 +105,7 @@ export class Stream {
         // A node of 0.2 does not mark the end of a write.
         if (!applied.includes("settle")) yield { op: "settled", isWhole: true };
       }
-      return new KvsError(CUT_OFF);
+      return new Lapse("cut-off");
     } catch (error) {
       signal?.throwIfAborted();
       return this.transport.failureAt(this.#node, error);
@@ -140,6 +141,7 @@ export class Stream {
     }
     const seconds = response.headers.get("kvs-cut-off");
     this.cutOffAt = seconds ? Date.now() - Number(seconds) * 1000 : undefined;
+    this.staleAt = undefined;
     if (seconds && isStart && !this.#hasSearched) {
       this.#hasSearched = true;
       response.cancel();
@@ -153,7 +155,7 @@ export class Stream {
     try {
       return this.#interpret(event);
     } catch (cause) {
-      throw new KvsError(`${UNDECODABLE}: ${cause}, in "${event.name}" from ${this.#node}`, { cause });
+      throw new Lapse("undecodable", `${cause}, in "${event.name}" from ${this.#node}`, { cause });
     }
   }
 
@@ -184,6 +186,12 @@ export class Stream {
       case "metadata":
       case "rights":
         return { op };
+      case "stale":
+        this.staleAt = Date.now() - parse<{ seconds: number }>(data).seconds * 1000;
+        break;
+      case "fresh":
+        this.staleAt = undefined;
+        break;
       case "cut-off":
         this.cutOffAt = Date.now() - parse<{ seconds: number }>(data).seconds * 1000;
         break;

@@ -57,6 +57,7 @@ pub enum Response {
 
 /// Asks for changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a field of the message")]
 pub struct Follow {
     pub prefixes: Vec<String>,
     /// Without it, the answer has only the cursor for later changes.
@@ -65,6 +66,9 @@ pub struct Follow {
     pub wait: bool,
     /// [`Changes::is_cut_off`] of the last answer. The wait ends once that is no longer so.
     pub was_cut_off: bool,
+    /// Whether the last answer had [`Changes::stale`]. The wait ends once the hub has no such prefix.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub was_stale: bool,
     /// [`Assignment::stamp`]. The wait ends once the hub has another.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stamp: Option<u32>,
@@ -227,6 +231,9 @@ pub struct Changes {
     /// Whether this node of the hub reaches no other, and may lack their changes.
     #[serde(default)]
     pub is_cut_off: bool,
+    /// If the hub is an edge itself: the prefixes in which it may lack the changes of so many seconds.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stale: Vec<(String, u64)>,
     /// Whether the hub has another assignment, which the next report gets.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_reassigned: bool,

@@ -29,6 +29,7 @@ mod pushes;
 mod report;
 mod settle;
 mod spare;
+mod stale;
 mod verdict;
 
 use std::collections::BTreeMap;
@@ -70,6 +71,8 @@ pub struct Mirror<H> {
     /// The uptime at which `hub_cursor` last advanced.
     followed_at: Duration,
     is_hub_cut_off: bool,
+    /// [`State::stale`] of a hub that is an edge itself.
+    stale_at_hub: BTreeMap<String, UnixMillis>,
     held: Held,
     stored: Stored,
     /// Changes may have been missed, and not all prefixes were compared since.
@@ -119,7 +122,7 @@ impl<H: Host> Mirror<H> {
         if state.has_new_pushed_prefix() || had_refusals {
             state.mark_all_pending();
         }
-        Self {
+        let mut mirror = Self {
             started: host.timestamp(),
             host,
             phases: state.status.prefixes.iter().map(|_| Phase::default()).collect(),
@@ -129,6 +132,7 @@ impl<H: Host> Mirror<H> {
             hub_cursor: None,
             followed_at: Duration::ZERO,
             is_hub_cut_off: false,
+            stale_at_hub: BTreeMap::new(),
             held: Held::default(),
             stored: Stored::default(),
             is_catching_up: true,
@@ -142,7 +146,9 @@ impl<H: Host> Mirror<H> {
             clone_seen: None,
             transition: Transition::default(),
             retry: Backoff::default(),
-        }
+        };
+        mirror.update_stale(mirror.state.status.last_contact);
+        mirror
     }
 
     pub const fn state(&self) -> &State {
@@ -152,6 +158,7 @@ impl<H: Host> Mirror<H> {
     /// Returns the pause before the next step.
     pub async fn step(&mut self) -> Duration {
         let was_interrupted = self.reported.is_none();
+        let contact = self.state.status.last_contact;
         let fault = self.work().await.err();
         let saved = self.state.status.error.clone();
         self.lasting_fault = fault.clone().filter(|_| was_interrupted && self.reported.is_some());
@@ -174,7 +181,7 @@ impl<H: Host> Mirror<H> {
         self.state.status.error = fault.map(|fault| fault.to_string()).or(self.problem());
         self.state.is_starting = false;
         // The other nodes of the edge show what is saved.
-        if self.state.status.error != saved
+        if (self.update_stale(contact) || self.state.status.error != saved)
             && let Err(fault) = self.save().await
         {
             self.state.status.error = Some(fault.to_string());
@@ -268,6 +275,7 @@ impl<H: Host> Mirror<H> {
             after: self.hub_cursor.clone(),
             wait,
             was_cut_off: self.is_hub_cut_off,
+            was_stale: !self.stale_at_hub.is_empty(),
             stamp: self.stamp_to_watch(),
             is_holding: self.is_holding(),
             told: self.stored.stamp(),
@@ -291,6 +299,7 @@ impl<H: Host> Mirror<H> {
             cursor,
             more,
             is_cut_off,
+            stale,
             is_reassigned,
             entries,
             echoes,
@@ -302,6 +311,7 @@ impl<H: Host> Mirror<H> {
         } = changes;
         self.stored.note_answered(self.host.uptime());
         self.is_hub_cut_off = is_cut_off;
+        self.note_stale_hub(stale);
         self.state.status.last_contact = Some(self.host.now().0);
         if is_reassigned {
             self.ask_for_assignment();
@@ -370,6 +380,9 @@ impl<H: Host> Mirror<H> {
         let behind = self.is_catching_up.then(|| "the edge is catching up with the hub".to_owned());
         let cut_off = "the node of the hub that answers reaches no other, and may lack changes";
         let cut_off = self.is_hub_cut_off.then(|| cut_off.to_owned());
+        let stale = self.stale_at_hub.keys().next().map(|prefix| {
+            format!("{prefix} may be out of date, since the hub is an edge that is not in sync with its own hub")
+        });
         let fault = self.lasting_fault.as_ref().map(Fault::to_string);
         let kept = self.eviction.as_ref().and_then(|result| result.as_ref().err());
         let kept =
@@ -382,6 +395,7 @@ impl<H: Host> Mirror<H> {
             .or(kept)
             .or(cut_off)
             .or(behind)
+            .or(stale)
             .or_else(|| self.host.route_problem())
             .or_else(|| self.reported.as_ref()?.problem())
     }

@@ -23,6 +23,7 @@ _BEHIND_INTERVAL = 60
 # So long after a node has regained contact, its first content still has to cover the cache file.
 _CATCH_UP_SECONDS = 20
 _CATCHING_UP = "the node is catching up after it was cut off"
+_STALE = "the node is an edge that is not in sync with its hub"
 _LAGGING = "the copy lags behind the node, or may have only a part of a batch"
 
 
@@ -67,6 +68,7 @@ class Follower:
         self._listed: set[str] | None = None
         self._is_caught_up = self._has_settled = self._is_applying = False
         self._distrusts_until = -math.inf
+        self._stale = KvsError(_STALE)
         self._begun: Stream | None = None
         register(self)
 
@@ -146,7 +148,8 @@ class Follower:
             await self.copy.io.sleep(1)
 
     async def _step(self, stream: Stream) -> None:
-        if self._is_caught_up and not self.copy.outage and monotonic() > self._reload_at:
+        # Permissions can also change at an edge that is offline.
+        if self._is_caught_up and self.copy.outage in (None, self._stale) and monotonic() > self._reload_at:
             with guard():
                 stream.close()
                 self._reload_at, self._reload_cursor, stream.cursor = math.inf, stream.cursor, "start"
@@ -243,7 +246,7 @@ class Follower:
         return False
 
     def _settle(self, *, is_whole: bool = True) -> None:
-        content, cut_off_at = self._content, self._stream.cut_off_at
+        content, cut_off_at, stale_at = self._content, self._stream.cut_off_at, self._stream.stale_at
         self._has_settled = is_whole
         if content.is_loading and not self._accepts_load():
             return
@@ -251,13 +254,15 @@ class Follower:
             self.copy.report(KvsError(CUT_OFF))
         elif not is_whole:
             self.copy.report(KvsError(_LAGGING), "lagging")
+        elif stale_at is not None:
+            self.copy.report(self._stale, "stale")
         if content.is_loading and content.entries and not any(content.pending.values()):
             log.warning("the store has none of the values that the live copy of %r had", content.prefix)
         with guard():
             if cut_off_at is None:
                 content.publish()
-                content.current_at = monotonic()
-                if is_whole:
+                content.current_at = monotonic() if stale_at is None else stale_at
+                if is_whole and stale_at is None:
                     self.copy.recover()
             else:
                 content.current_at = cut_off_at if content.is_loading else content.current_at

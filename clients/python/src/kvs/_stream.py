@@ -70,6 +70,8 @@ class Stream:
         self.applied: set[str] = set()
         # The node's last contact with another member, or None while it has contact.
         self.cut_off_at: float | None = None
+        # When the keys at an edge last followed its hub, or None while they do.
+        self.stale_at: float | None = None
 
     def successor(self, io: Io) -> "Stream":
         """A stream that goes on from the same point, but has not touched the connection of this one."""
@@ -152,6 +154,7 @@ class Stream:
         self.applied = {item.partition("=")[0] for item in headers.get_list("preference-applied", split_commas=True)}
         seconds = headers.get("kvs-cut-off", "")
         self.cut_off_at = monotonic() - int(seconds) if seconds.isdecimal() else None
+        self.stale_at = None
 
     def _decode(self, event: Event) -> Update:
         match event.name:
@@ -176,6 +179,10 @@ class Stream:
                 self.cut_off_at = monotonic() - _json.loads(event.data)["seconds"]
             case "in-contact":
                 self.cut_off_at = None
+            case "stale":
+                self.stale_at = monotonic() - _json.loads(event.data)["seconds"]
+            case "fresh":
+                self.stale_at = None
         return "other" if event.name else "heartbeat"
 
 

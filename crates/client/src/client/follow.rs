@@ -238,6 +238,12 @@ impl Follow {
         Some(time.saturating_add(reported_at.elapsed()))
     }
 
+    /// For how long the keys have not followed their owner, if the node is an edge that is not in sync with its hub.
+    pub(super) fn stale(&self) -> Option<Duration> {
+        let (age, reported_at) = self.connection.as_ref().and(self.watch.as_ref())?.stale?;
+        Some(age.saturating_add(reported_at.elapsed()))
+    }
+
     /// The number of failures since the last connection that lasted some seconds.
     pub const fn failures(&self) -> usize {
         self.rotation.failures

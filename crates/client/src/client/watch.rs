@@ -29,7 +29,7 @@ const MISSED_HEARTBEATS: u32 = 3;
 
 /// The data of the event `cut-off`.
 #[derive(Deserialize)]
-struct CutOff {
+struct Outage {
     seconds: u64,
 }
 
@@ -89,6 +89,8 @@ pub struct Watch {
     pub(super) opening: Opening,
     /// The last time that a node has sent, in Unix milliseconds, and when it arrived.
     pub(super) node_time: Option<(u64, Instant)>,
+    /// The age that an edge has reported for the keys on this connection, and when that arrived.
+    pub(super) stale: Option<(Duration, Instant)>,
     via: Option<Via>,
     shown: Shown,
 }
@@ -126,6 +128,7 @@ impl Client {
             is_reading: false,
             opening: Opening::default(),
             node_time: None,
+            stale: None,
             via: None,
             shown: Shown::default(),
         };
@@ -212,7 +215,7 @@ impl Watch {
         }
         let heartbeat = seconds(&response, HEARTBEAT_HEADER);
         self.max_silence = heartbeat.map(|interval| interval * MISSED_HEARTBEATS);
-        (self.waiting_since, self.is_reading) = (None, false);
+        (self.waiting_since, self.is_reading, self.stale) = (None, false, None);
         let lists_all = self.is_at_start();
         if let Some(preferences) = &mut self.query.copying {
             self.opening = preferences.open(response.headers(), lists_all);
@@ -339,6 +342,7 @@ impl Watch {
                 self.advance(None);
                 return Ok(Some(Received::Mark(mark)));
             }
+            self.note_stale(&event).map_err(|error| error.to_string())?;
             let decoded = decode(&event).map_err(|error| error.to_string())?;
             self.advance(decoded.as_ref());
             if let Some(update) = decoded.and_then(|decoded| self.if_new(decoded)) {
@@ -347,6 +351,18 @@ impl Watch {
         }
         self.advance(None);
         Ok(None)
+    }
+
+    fn note_stale(&mut self, event: &Event) -> Result<(), serde_json::Error> {
+        match event.name.as_str() {
+            "stale" => {
+                let Outage { seconds } = serde_json::from_str(&event.data)?;
+                self.stale = Some((Duration::from_secs(seconds), Instant::now()));
+            }
+            "fresh" => self.stale = None,
+            _ => {}
+        }
+        Ok(())
     }
 
     /// The update, unless it was not requested, or it or a newer one was returned for its key.
@@ -398,7 +414,7 @@ fn decode(event: &Event) -> Result<Option<WatchUpdate>, serde_json::Error> {
         "reset" => WatchUpdate::Reset(serde_json::from_str(&event.data)?),
         "caught-up" => WatchUpdate::CaughtUp,
         "cut-off" => {
-            let CutOff { seconds } = serde_json::from_str(&event.data)?;
+            let Outage { seconds } = serde_json::from_str(&event.data)?;
             WatchUpdate::CutOff(Duration::from_secs(seconds))
         }
         "in-contact" => WatchUpdate::InContact,

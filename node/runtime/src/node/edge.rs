@@ -10,6 +10,7 @@ mod invitation;
 mod recovery;
 mod route;
 pub(super) mod runner;
+pub mod stale;
 mod standby;
 mod status;
 

@@ -92,7 +92,12 @@ impl Follower {
 
     async fn apply(&mut self, input: Input) {
         let node_now = self.stream.node_time().map_or_else(now, millis);
-        let moment = Moment { now: now(), node_now, cut_off: self.stream.cut_off() };
+        let moment = Moment {
+            now: now(),
+            node_now,
+            cut_off: self.stream.cut_off(),
+            stale: self.stream.stale(),
+        };
         let effects = self.shared.update(|state| state.apply(input, moment));
         if effects.has_loaded || !(self.is_anchored || effects.changed.is_empty()) {
             self.anchor_session().await;

@@ -90,6 +90,8 @@ pub(super) struct Moment {
     pub(super) node_now: u64,
     /// For how long the node has reached no other member.
     pub(super) cut_off: Option<Duration>,
+    /// For how long the keys at an edge have not followed its hub.
+    pub(super) stale: Option<Duration>,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -113,6 +115,7 @@ pub(super) enum Freshness {
     Lagging,
     CatchingUp,
     CutOff,
+    Stale,
 }
 
 impl Replica {
@@ -264,9 +267,9 @@ impl Replica {
         if !is_whole {
             effects.freshness = Some(Freshness::Lagging);
         } else if self.load.is_none() {
-            let lag = moment.cut_off.map_or(0, super::millis);
+            let lag = moment.cut_off.max(moment.stale).map_or(0, super::millis);
             self.current_at = Some(moment.now.saturating_sub(lag));
-            effects.freshness = Some(Freshness::Current);
+            effects.freshness = Some(moment.stale.map_or(Freshness::Current, |_| Freshness::Stale));
         }
     }
 

@@ -14,6 +14,7 @@ const CUT_OFF: &str = "the node reaches no other member";
 const LAGGING: &str = "the copy lags behind the node, or may have only a part of a batch";
 const CATCHING_UP: &str =
     "the node is catching up, and still has older content than the cache file";
+const STALE: &str = "the node is an edge that is not in sync with its hub";
 const CLOSED: &str = "the copy is closed";
 
 #[derive(Clone, Debug)]
@@ -114,11 +115,10 @@ impl State {
         match effects.freshness {
             None => {}
             Some(Freshness::Current) => (self.fault, self.logged) = Default::default(),
-            Some(Freshness::Lagging) => self.fail(BindError::Unavailable(LAGGING.to_owned())),
-            Some(Freshness::CatchingUp) => {
-                self.fail(BindError::Unavailable(CATCHING_UP.to_owned()));
-            }
-            Some(Freshness::CutOff) => self.fail(BindError::Unavailable(CUT_OFF.to_owned())),
+            Some(Freshness::Lagging) => self.fall_behind(LAGGING),
+            Some(Freshness::CatchingUp) => self.fall_behind(CATCHING_UP),
+            Some(Freshness::CutOff) => self.fall_behind(CUT_OFF),
+            Some(Freshness::Stale) => self.fall_behind(STALE),
         }
         self.renew_valid();
         effects
@@ -126,6 +126,15 @@ impl State {
 
     /// Publishes a fault. The attempts of one outage fail in many ways, of which only the first is logged.
     pub(super) fn fail(&mut self, fault: BindError) {
+        self.report(matches!(fault, BindError::Unavailable(_)), fault);
+    }
+
+    /// Publishes why a stream that works does not make the replica current.
+    fn fall_behind(&mut self, reason: &str) {
+        self.report(false, BindError::Unavailable(reason.to_owned()));
+    }
+
+    fn report(&mut self, is_outage: bool, fault: BindError) {
         if self.is_stopped() {
             return;
         }
@@ -134,8 +143,6 @@ impl State {
             BindError::Refused(error) => error.problem().map(|problem| problem.kind.as_str()),
             _ => None,
         };
-        let is_outage = matches!(&fault, BindError::Unavailable(_))
-            && ![CUT_OFF, LAGGING, CATCHING_UP].contains(&text.as_str());
         let cause = kind.unwrap_or(if is_outage { "" } else { &text });
         if self.logged.insert(cause.to_owned()) {
             let suffix = kind.map(|kind| format!(" [{kind}]")).unwrap_or_default();

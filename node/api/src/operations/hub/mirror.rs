@@ -132,12 +132,13 @@ pub(crate) async fn changes(
 ) -> Result<Changes, Error> {
     let is_cut_off = edge.context.node.cut_off_for().is_some();
     let mut changes = Changes { is_cut_off, ..Changes::default() };
-    let mut listed = HashSet::new();
+    let (mut listed, stale) = (HashSet::new(), edge.context.node.stale_prefixes());
     for prefix in prefixes {
         if let Err(refusal) = edge.check(prefix).await {
             changes.refused.push((prefix.clone(), format!("the hub answers: {refusal}")));
             continue;
         }
+        changes.stale.extend(stale.age_of(prefix).map(|age| (prefix.clone(), age.as_secs())));
         // The last change of a key counts, such as its expiry after its write.
         let within = logged.iter().rev().filter(|(it, _)| is_within(it.key.as_str(), prefix));
         for &(change, version) in within {

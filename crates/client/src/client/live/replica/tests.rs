@@ -18,7 +18,7 @@ struct Stream {
 
 impl Stream {
     fn new() -> Self {
-        let moment = Moment { now: 1_000, node_now: 5_000, cut_off: None };
+        let moment = Moment { now: 1_000, node_now: 5_000, cut_off: None, stale: None };
         let mut stream = Self { replica: Replica::new("shop"), moment };
         stream.open(Start::Fresh);
         stream

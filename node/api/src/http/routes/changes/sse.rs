@@ -72,7 +72,7 @@ pub(crate) fn open(
         position.keep_writes_of(earlier);
     }
     let watcher = Watcher::new(call, selection, position)?;
-    let contact = Contact::new(call.shared.watchers.cut_off());
+    let contact = Contact::new(call.shared.watchers.outages());
     let feed = Feed::new(watcher, contact, lacks_content, settle);
     let chunks = signals::with_heartbeats(feed.into_stream(starts_over), heartbeat);
     let parts = chunks

@@ -19,6 +19,7 @@ use kvs_core::consul::PrefixMap;
 use kvs_core::id::NodeTag;
 use kvs_core::{Key, Kind, Prefix, RecordId, Timestamp};
 use kvs_runtime::node::Node;
+use kvs_runtime::node::edge::stale::StalePrefixes;
 use kvs_storage::records::{ChangesCursor, KeyFilter, LocalPosition, SharedProgress};
 use tokio::sync::{Notify, Semaphore, SemaphorePermit, watch};
 use tokio::time::Instant;
@@ -40,11 +41,19 @@ pub(crate) struct Watchers {
     state: Mutex<State>,
     /// All commits up to this one were handed over.
     announced: watch::Sender<u64>,
-    /// See [`Node::cut_off_for`]. Receivers are notified when that begins or ends.
-    cut_off: watch::Sender<Option<Duration>>,
+    /// Receivers are notified when one begins or ends.
+    outages: watch::Sender<Outages>,
     own_reads: Semaphore,
     /// Tells the reader that [`State::unproven`] has grown.
     awaits_proof: Notify,
+}
+
+/// Why the node may lack changes.
+#[derive(Default)]
+pub(crate) struct Outages {
+    /// See [`Node::cut_off_for`].
+    pub(crate) cut_off: Option<Duration>,
+    pub(crate) stale: StalePrefixes,
 }
 
 #[derive(Default)]
@@ -80,7 +89,7 @@ impl Default for Watchers {
         Self {
             state: Mutex::default(),
             announced: watch::Sender::new(0),
-            cut_off: watch::Sender::new(None),
+            outages: watch::Sender::default(),
             own_reads: Semaphore::new(OWN_READS),
             awaits_proof: Notify::new(),
         }
@@ -110,9 +119,18 @@ impl Watchers {
         Subscription { watchers: self.clone(), id, selection }
     }
 
-    /// Whether the node is cut off, and for how long. It is up to date while there are watchers.
-    pub(crate) fn cut_off(&self) -> watch::Receiver<Option<Duration>> {
-        self.cut_off.subscribe()
+    /// They are up to date while there are watchers.
+    pub(crate) fn outages(&self) -> watch::Receiver<Outages> {
+        self.outages.subscribe()
+    }
+
+    fn update_outages(&self, node: &Node) {
+        let current = Outages { cut_off: node.cut_off_for(), stale: node.stale_prefixes() };
+        self.outages.send_if_modified(|known| {
+            let before = std::mem::replace(known, current);
+            before.cut_off.is_some() != known.cut_off.is_some()
+                || !before.stale.has_same_prefixes(&known.stale)
+        });
     }
 
     /// For a new watcher, which must be added before the lock is released.
@@ -121,7 +139,7 @@ impl Watchers {
         if state.progress.is_none() {
             let progress = Arc::new(SharedProgress::at_end(node.present()));
             self.announced.send_replace(progress.position.sequence);
-            self.cut_off.send_replace(node.cut_off_for());
+            self.update_outages(node);
             node.database().lifecycle().spawn(reader::run(
                 self.clone(),
                 node.clone(),

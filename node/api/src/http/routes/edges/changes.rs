@@ -18,8 +18,6 @@ use crate::operations::hub::mirror::{self, ANSWER_BYTES};
 use crate::operations::hub::{InvitedCaller, report};
 
 const BOUNDS: Bounds = Bounds { items: MAX_KEYS, bytes: ANSWER_BYTES };
-/// How often a node that is cut off checks whether that has ended.
-const CUT_OFF_CHECK: Duration = Duration::from_secs(5);
 /// How often an edge of an edge asks whether the upper one has whole deployments again.
 const HOLDING_CHECK: Duration = Duration::from_secs(1);
 /// How long an answer to an edge that holds changes back may pass the writes of other prefixes. With a round trip for each
@@ -31,6 +29,7 @@ pub(super) async fn answer(mut call: Call, mut follow: Follow) -> HandlerResult 
     let mut accounts = node.database().authenticator().changes();
     let mut disk = node.database().disk_changes();
     let mut assignments = node.database().edges().assignments();
+    let (mut outages, mut stale_at_first) = (call.shared.watchers.outages(), None);
     let edge = InvitedCaller::new(&mut call.context)?;
     let (visibility, mut announcer) = (edge.visibility(), Announcer::new(&edge, &follow));
     if let Some(confirmation) = follow.confirmation.take() {
@@ -59,8 +58,13 @@ pub(super) async fn answer(mut call: Call, mut follow: Follow) -> HandlerResult 
         }
         let now = Instant::now();
         let is_passing = follow.is_holding && changes.more && now < start + PASSING_TIME;
+        // Edges before 0.4 never set `was_stale`, so only a change during the wait can end theirs.
+        let has_other_stale = *stale_at_first.get_or_insert(changes.stale.len())
+            != changes.stale.len()
+            || follow.was_stale && changes.stale.is_empty();
         if !(follow.wait || is_passing)
             || changes.is_cut_off != follow.was_cut_off
+            || has_other_stale
             || !changes.is_empty()
             || follow.is_holding && is_whole
             || deadline <= now
@@ -70,13 +74,13 @@ pub(super) async fn answer(mut call: Call, mut follow: Follow) -> HandlerResult 
         }
         if !changes.more {
             let check = follow.is_holding.then_some(HOLDING_CHECK);
-            let check = check.or(follow.was_cut_off.then_some(CUT_OFF_CHECK));
             tokio::select! {
                 () = watcher.wait(check.map_or(deadline, |check| deadline.min(now + check))) => {}
                 () = announcer.changed() => {}
                 Ok(()) = accounts.changed() => {}
                 Ok(()) = assignments.changed() => {}
                 Ok(()) = disk.changed() => {}
+                Ok(()) = outages.changed() => {}
             }
             held += now.elapsed();
         }

@@ -56,7 +56,7 @@ impl Feed {
         Self { watcher, contact, conflicts, settling, scan, is_idle: false, next_id }
     }
 
-    /// The chunks of the stream. The first has only its position, or a `reset`.
+    /// The chunks of the stream. The first has its position or a `reset`, and no changes.
     pub(super) fn into_stream(
         mut self,
         starts_over: bool,
@@ -67,6 +67,7 @@ impl Feed {
         } else {
             first.id(self.watcher.cursor());
         }
+        self.report_stale(&mut first);
         // The feed is on the heap, since the stream would have room for it twice.
         let rest = stream::try_unfold(Box::new(self), |mut feed| async move {
             match feed.next().await {
@@ -111,9 +112,17 @@ impl Feed {
                 chunk.id(&position);
             }
             self.contact.report(&mut chunk);
+            self.report_stale(&mut chunk);
         }
         self.next_id = Instant::now() + IDLE_INTERVAL;
         Ok(Some(chunk))
+    }
+
+    /// Only copies have an age. Plain streams keep the events that they were released with.
+    fn report_stale(&mut self, chunk: &mut Chunk) {
+        if self.settling.is_some() {
+            self.contact.report_stale(&self.watcher.selection().prefixes, chunk);
+        }
     }
 
     /// A client that loses its connection before `caught-up` gets that from the next stream.

@@ -1,4 +1,4 @@
-//! What a stream reports about its node, between the changes: that it still runs, and whether it is cut off.
+//! What a stream reports about its node, between the changes: that it still runs, and whether it may lack changes.
 
 use std::io;
 use std::time::Duration;
@@ -7,10 +7,12 @@ use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, stream};
 use http::HeaderName;
 use kvs_client::HEARTBEAT_HEADER;
+use kvs_core::Prefix;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::chunk::Chunk;
+use crate::http::routes::changes::watchers::Outages;
 use crate::http::{Call, Problem};
 
 pub(crate) const HEARTBEAT: HeaderName = HeaderName::from_static(HEARTBEAT_HEADER);
@@ -41,36 +43,52 @@ pub(super) fn with_heartbeats(
     })
 }
 
-/// Reports when the node loses contact with all other members, and when it has it again.
+/// Reports when the node loses contact with all other members or with its hub, and when it has it again.
 pub(super) struct Contact {
-    cut_off: watch::Receiver<Option<Duration>>,
-    /// As the client knows it.
+    outages: watch::Receiver<Outages>,
+    /// Both are as the client knows them.
     is_cut_off: bool,
+    is_stale: bool,
 }
 
 impl Contact {
-    pub(super) const fn new(cut_off: watch::Receiver<Option<Duration>>) -> Self {
-        Self { cut_off, is_cut_off: false }
+    pub(super) const fn new(outages: watch::Receiver<Outages>) -> Self {
+        Self { outages, is_cut_off: false, is_stale: false }
     }
 
     /// Waits until there may be something to report.
     pub(super) async fn changed(&mut self) {
-        if self.cut_off.changed().await.is_err() {
+        if self.outages.changed().await.is_err() {
             std::future::pending::<()>().await;
         }
     }
 
     pub(super) fn report(&mut self, chunk: &mut Chunk) {
-        let cut_off = *self.cut_off.borrow_and_update();
-        let was_cut_off = std::mem::replace(&mut self.is_cut_off, cut_off.is_some());
-        match cut_off {
-            Some(time) if !was_cut_off => {
-                let seconds = time.as_secs().to_string();
-                chunk.text(&["event: cut-off\ndata: {\"seconds\":", &seconds, "}\n\n"]);
-            }
-            None if was_cut_off => chunk.text(&["event: in-contact\ndata: {}\n\n"]),
-            _ => {}
+        let age = self.outages.borrow_and_update().cut_off;
+        report_change(["cut-off", "in-contact"], age, &mut self.is_cut_off, chunk);
+    }
+
+    /// This has events of its own, since clients leave a node that is cut off, and all nodes of an edge are equally stale.
+    pub(super) fn report_stale(&mut self, prefixes: &[Prefix], chunk: &mut Chunk) {
+        let outages = self.outages.borrow();
+        let age = prefixes.iter().filter_map(|prefix| outages.stale.age_of(prefix.as_str())).max();
+        report_change(["stale", "fresh"], age, &mut self.is_stale, chunk);
+    }
+}
+
+fn report_change(
+    [beginning, end]: [&str; 2],
+    age: Option<Duration>,
+    is_reported: &mut bool,
+    chunk: &mut Chunk,
+) {
+    match (std::mem::replace(is_reported, age.is_some()), age) {
+        (false, Some(age)) => {
+            let seconds = age.as_secs().to_string();
+            chunk.text(&["event: ", beginning, "\ndata: {\"seconds\":", &seconds, "}\n\n"]);
         }
+        (true, None) => chunk.text(&["event: ", end, "\ndata: {}\n\n"]),
+        _ => {}
     }
 }
 
@@ -80,10 +98,10 @@ mod tests {
 
     #[test]
     fn the_loss_of_contact_and_its_return_are_each_reported_once() {
-        let (sender, receiver) = watch::channel(None);
+        let (sender, receiver) = watch::channel(Outages::default());
         let mut contact = Contact::new(receiver);
         let texts = [None, Some(6), Some(7), None, None].map(|seconds| {
-            sender.send_replace(seconds.map(Duration::from_secs));
+            sender.send_modify(|outages| outages.cut_off = seconds.map(Duration::from_secs));
             let mut chunk = Chunk::default();
             contact.report(&mut chunk);
             String::from_utf8(chunk.into_parts().concat()).unwrap()

@@ -125,7 +125,6 @@ async fn read(
 
 /// Hands over what follows `from`. Returns how many watchers it woke, or `None` if there are none and the task must end.
 fn publish(watchers: &Watchers, node: &Node, round: Round, from: LocalPosition) -> Option<usize> {
-    let cut_off = node.cut_off_for();
     let mut state = watchers.lock();
     if state.is_empty() {
         state.progress = None;
@@ -143,8 +142,6 @@ fn publish(watchers: &Watchers, node: &Node, round: Round, from: LocalPosition) 
     let woken = wakers.len();
     wakers.into_iter().for_each(Waker::wake);
     watchers.announced.send_replace(sequence);
-    watchers
-        .cut_off
-        .send_if_modified(|known| std::mem::replace(known, cut_off).is_some() != cut_off.is_some());
+    watchers.update_outages(node);
     Some(woken)
 }
