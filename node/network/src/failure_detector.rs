@@ -8,7 +8,6 @@
 mod driver;
 mod metrics;
 
-use std::error::Error;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
@@ -74,7 +73,7 @@ pub struct Parts {
 }
 
 /// Why a list of nodes could not be pulled. People read it after the address.
-pub type PullError = Box<dyn Error + Send + Sync>;
+pub type PullError = kvs_core::failure_detector::PullFailure;
 
 /// Exchanges lists of nodes over the peer port.
 pub trait Pull: fmt::Debug + Send + Sync + 'static {

@@ -37,10 +37,32 @@ pub enum SeedFailure {
     #[error("its name cannot be resolved: {0}")]
     Unresolved(String),
     #[error("peer port {address}: {error}")]
-    NoAnswer { address: SocketAddr, error: String },
+    NoAnswer { address: SocketAddr, error: PullFailure },
     /// The seed answers at the address that is configured here, but not at the one that it advertises.
     #[error("it advertises {address}, so check `advertise_address` on that node: {error}")]
     WrongAddress { address: SocketAddr, error: String },
+}
+
+/// Why a peer port has not given its list of nodes.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[error("{text}")]
+pub struct PullFailure {
+    /// For people, without the address.
+    pub text: String,
+    pub foreign: Option<Foreign>,
+}
+
+/// A node has answered, but belongs to another one of these.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Foreign {
+    Cluster,
+    Site,
+}
+
+impl<T: Into<String>> From<T> for PullFailure {
+    fn from(text: T) -> Self {
+        Self { text: text.into(), foreign: None }
+    }
 }
 
 impl FailureDetector {
@@ -96,7 +118,7 @@ impl FailureDetector {
             }
         };
         let error = match self.seeds.pulls.get(&seed.gossip) {
-            Some(Err(error)) => error.clone(),
+            Some(Err(error)) => error.text.clone(),
             Some(Ok(there)) if there.node != seed.node => "another node answers there".to_owned(),
             None | Some(Ok(_)) => return SeedState::Answers,
         };
@@ -108,7 +130,7 @@ impl FailureDetector {
 pub(super) struct Seeds {
     all: Vec<Seed>,
     /// For the addresses of seeds and those that they advertise: which node answered the last pull, or why none did.
-    pulls: BTreeMap<SocketAddr, Result<SwimIdentity, String>>,
+    pulls: BTreeMap<SocketAddr, Result<SwimIdentity, PullFailure>>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -139,7 +161,11 @@ impl Seeds {
         self.pulls.retain(|address, _| wanted.contains(address));
     }
 
-    pub(super) fn note_pull(&mut self, from: SocketAddr, result: Result<SwimIdentity, String>) {
+    pub(super) fn note_pull(
+        &mut self,
+        from: SocketAddr,
+        result: Result<SwimIdentity, PullFailure>,
+    ) {
         if self.with_advertised().contains(&from) {
             self.pulls.insert(from, result);
         }
