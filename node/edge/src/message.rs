@@ -80,6 +80,9 @@ pub struct Follow {
     pub told: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub confirmation: Option<Confirmation>,
+    /// Asks whether the node has the writes of the whole hub up to this timestamp.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub awaited: Option<UnixMillis>,
 }
 
 /// It is sent as a list of entries. The first one carries the ticket, which hubs of release 0.2 ignore there.
@@ -223,6 +226,7 @@ pub struct Welcome {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a field of the message")]
 pub struct Changes {
     pub cursor: String,
     /// Whether there may be more already.
@@ -237,6 +241,9 @@ pub struct Changes {
     /// Whether the hub has another assignment, which the next report gets.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_reassigned: bool,
+    /// Whether the node may lack writes from before [`Follow::awaited`].
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub lacks_awaited: bool,
     /// Changed keys that the edge pulls.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub entries: Vec<Entry>,
@@ -325,6 +332,8 @@ pub enum Outcome {
     Written,
     Unchanged,
     Refused(String),
+    /// It was not written, since its ticket [guards](Ticket::guards) the value of the hub.
+    Guarded,
 }
 
 impl Response {

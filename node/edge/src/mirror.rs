@@ -23,6 +23,7 @@ mod confirm;
 mod copy;
 mod facts;
 mod fork;
+mod gaps;
 mod host;
 mod prefixes;
 mod pushes;
@@ -92,6 +93,8 @@ pub struct Mirror<H> {
     /// The uptime at which another store last pushed under this name, while the mirror ran.
     clone_seen: Option<Duration>,
     downtime: Option<Downtime>,
+    /// Whether a hub with receipts has answered since the start.
+    has_checked_receipt: bool,
     transition: Transition,
     retry: Backoff,
 }
@@ -144,6 +147,7 @@ impl<H: Host> Mirror<H> {
             refused_retry: Backoff::default(),
             corrections: Corrections::default(),
             clone_seen: None,
+            has_checked_receipt: false,
             transition: Transition::default(),
             retry: Backoff::default(),
         };
@@ -280,6 +284,7 @@ impl<H: Host> Mirror<H> {
             is_holding: self.is_holding(),
             told: self.stored.stamp(),
             confirmation: self.confirmation(),
+            awaited: self.end_of_gaps(),
         });
         let response = if wait {
             let patience = self.next_due().saturating_sub(self.host.uptime());
@@ -301,6 +306,7 @@ impl<H: Host> Mirror<H> {
             is_cut_off,
             stale,
             is_reassigned,
+            lacks_awaited,
             entries,
             echoes,
             mut keys,
@@ -337,6 +343,9 @@ impl<H: Host> Mirror<H> {
             // Only what was sent before this request: a late push of a deleted key would have been in its answer.
             self.state.confirmed_up_to = self.state.confirmed_up_to.max(self.sent_up_to[1]);
             self.sent_up_to[1] = self.sent_up_to[0];
+            if !lacks_awaited {
+                self.close_gaps();
+            }
         }
         Ok(())
     }

@@ -6,6 +6,8 @@
 use kvs_types::{NodeId, Timestamp, UnixMillis};
 use serde::{Deserialize, Serialize};
 
+use crate::message::Entry;
+
 /// How many runs both sides remember.
 pub(crate) const MAX_RUNS: usize = 32;
 
@@ -40,6 +42,29 @@ pub struct Ticket {
     /// The runs that have begun since the last push.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub runs: Vec<RunId>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gaps: Vec<Gap>,
+    /// The hashes of values from these gaps that the edge has listed as conflicts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub listed: Vec<u64>,
+}
+
+/// A time in which another disk of the edge may have pushed, by the hub's timestamps: see `mirror/gaps.rs`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Gap {
+    pub from: UnixMillis,
+    pub until: UnixMillis,
+}
+
+impl Ticket {
+    /// Whether the `pushed` entry would replace a value that the edge may never have seen.
+    pub fn guards(&self, current: &Entry, pushed: &Entry) -> bool {
+        let has_it =
+            |gap: &Gap| Some(gap.from) < current.written && current.written < Some(gap.until);
+        self.gaps.iter().any(has_it)
+            && current.content != pushed.content
+            && current.hash().is_some_and(|hash| !self.listed.contains(&hash))
+    }
 }
 
 /// What a hub keeps of the pushes of an edge.

@@ -153,6 +153,12 @@ impl Node {
         Some(last_contact.age(self.database.times()))
     }
 
+    /// Up to where this node has the writes of all other members. `None` if there are no others.
+    pub fn complete_up_to(&self) -> Option<kvs_core::Timestamp> {
+        let coverage = self.present().coverage?;
+        (!coverage.is_only_member).then(|| coverage.seen.complete_up_to())
+    }
+
     pub async fn wait_until_synced(&self) {
         let mut ticks = kvs_system::time::ticks(CHECK_INTERVAL);
         while self.cluster.get().is_none() && self.is_clustered {

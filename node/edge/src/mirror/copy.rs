@@ -165,22 +165,43 @@ impl<H: Host> Mirror<H> {
         if overtaken.is_empty() { Ok(()) } else { self.host.write(&self.state, overtaken).await }
     }
 
-    async fn push(
+    /// Lists the values that the hub guards (`gaps.rs`) as conflicts, before it replaces them.
+    async fn push(&mut self, at: usize, locals: Vec<Local>, echoes: &Echoes) -> Result<(), Fault> {
+        let mut guarded = self.try_push(at, locals, Vec::new(), echoes).await?;
+        while !guarded.is_empty() {
+            let keys = guarded.iter().map(|local| local.entry.key.clone()).collect();
+            let entries = self.read_hub(keys).await?;
+            let listed = entries.iter().filter_map(Entry::hash).collect();
+            let locals = guarded.drain(..entries.len()).collect();
+            self.host
+                .write(&self.state, entries.into_iter().map(Incoming::Losing).collect())
+                .await?;
+            if !self.try_push(at, locals, listed, echoes).await?.is_empty() {
+                return Err(Fault::Outdated);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns those whose values the hub guards.
+    async fn try_push(
         &mut self,
         at: usize,
         mut locals: Vec<Local>,
+        listed: Vec<u64>,
         echoes: &Echoes,
-    ) -> Result<(), Fault> {
+    ) -> Result<Vec<Local>, Fault> {
         let limit = self.reported.as_ref().map_or(usize::MAX, |reported| reported.max_value);
         for local in locals.extract_if(.., |local| local.entry.size() > limit) {
             let reason = format!("the hub accepts values of at most {limit} bytes");
             self.refused.insert(local.entry.key, Unsent::Refused(reason));
         }
+        let mut guarded = Vec::new();
         if locals.is_empty() {
-            return Ok(());
+            return Ok(guarded);
         }
         let entries = locals.iter().map(|local| local.entry.clone()).collect();
-        let outcomes = match self.send(entries).await {
+        let outcomes = match self.send(entries, listed).await {
             Ok(outcomes) => outcomes,
             // A large value is sent alone, and must not hold up other keys.
             Err(fault @ Fault::TooLarge) if locals.len() == 1 => {
@@ -203,12 +224,15 @@ impl<H: Host> Mirror<H> {
             }
             match outcome {
                 Outcome::Refused(reason) => {
-                    self.refused.insert(local.entry.key, Unsent::Refused(reason))
+                    self.refused.insert(local.entry.key, Unsent::Refused(reason));
                 }
-                Outcome::Written | Outcome::Unchanged => self.refused.remove(&local.entry.key),
-            };
+                Outcome::Written | Outcome::Unchanged => {
+                    self.refused.remove(&local.entry.key);
+                }
+                Outcome::Guarded => guarded.push(local),
+            }
         }
-        Ok(())
+        Ok(guarded)
     }
 
     /// The keys that wait for a verdict. They may be deletes, whose tombstones must stay.

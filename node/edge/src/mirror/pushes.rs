@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::fork::{Fork, Journals, Runs};
 use super::{Fault, Host, Local, Mirror, State, unexpected};
 use crate::message::{Entry, Outcome, Push, Request, Response, Welcome};
-use crate::receipt::{PushId, Receipt, Ticket};
+use crate::receipt::{Gap, PushId, Receipt, Ticket};
 use crate::status::Direction;
 
 const WENT_BACK: &str = "this edge went back to an earlier state of its disk, or another device has pushed under its name: \
@@ -40,6 +40,8 @@ pub(super) struct Pushes {
     pub(super) are_traced: bool,
     pub(super) runs: Runs,
     pub(super) forks: Vec<Fork>,
+    #[serde(default)]
+    pub(super) gaps: Vec<Gap>,
     /// The hub's timestamp when it was found to have gone back, until the pushed prefixes are compared.
     pub(super) hub_went_back: Option<UnixMillis>,
 }
@@ -84,10 +86,14 @@ impl<H: Host> Mirror<H> {
         (self.host.uptime() < self.clone_seen? + CLONE_WARNING).then(|| CLONED.to_owned())
     }
 
-    pub(super) async fn send(&mut self, entries: Vec<Entry>) -> Result<Vec<Outcome>, Fault> {
+    pub(super) async fn send(
+        &mut self,
+        entries: Vec<Entry>,
+        listed: Vec<u64>,
+    ) -> Result<Vec<Outcome>, Fault> {
         let (count, unsent) = (entries.len(), self.state.journal.clone());
         let journals = self.journals();
-        let ticket = self.next_ticket(&journals);
+        let ticket = self.next_ticket(&journals, listed);
         let number = ticket.as_ref().map_or(0, |ticket| ticket.id.number);
         self.state.journal.unanswered = Some(self.state.pushes.agreed);
         self.save().await?;
@@ -117,13 +123,15 @@ impl<H: Host> Mirror<H> {
     }
 
     /// `None` for a hub of an earlier release.
-    fn next_ticket(&mut self, journals: &Journals) -> Option<Ticket> {
+    fn next_ticket(&mut self, journals: &Journals, listed: Vec<u64>) -> Option<Ticket> {
         let (reported, after) = (self.reported.as_ref()?.at?, self.state.pushes.known);
         // With the hub's time, no number is used twice even if both stores go back.
         let number = after.max(self.state.journal.last_number()).max(reported.0).saturating_add(1);
         let id = PushId { node: self.host.node(), run: self.host.run().id, number };
         self.state.journal.note(id, &self.state.pushes.forks);
-        Some(Ticket { id, after, reported, runs: self.state.pushes.runs.unsent(journals) })
+        let (runs, gaps) =
+            (self.state.pushes.runs.unsent(journals), self.state.pushes.gaps.clone());
+        Some(Ticket { id, after, reported, runs, gaps, listed })
     }
 
     /// Call it before the state has the new contact.
@@ -132,6 +140,10 @@ impl<H: Host> Mirror<H> {
             downtime.until.get_or_insert(hub.received.unwrap_or(hub.time));
         }
         let Some(now) = hub.received.filter(|_| !hub.is_replaced) else { return };
+        let pushes_keys = self.state.status.in_direction(Direction::Push).next().is_some();
+        if !std::mem::replace(&mut self.has_checked_receipt, true) && pushes_keys {
+            self.note_gap(self.state.pushes.agreed, now);
+        }
         let has_history = self.state.contact.is_some_and(|last| last.user == hub.contact.user);
         let is_copied = !self.state.has_new_pushed_prefix();
         self.state.pushes.are_traced = has_history && is_copied && self.state.pushes.known > 0;

@@ -19,8 +19,6 @@ pub(crate) fn trial(seed: u64) {
         let mut world = simulation.world();
         world.deliver_late();
         let (choice, now) = (world.below(5), world.tick());
-        // A node of the hub that lacks the old disk's last pushes cannot tell the edge of them: see docs/limitations.md.
-        world.hub.converge(now);
         check(&mut world);
         match choice {
             0 => world.hub.restore(&backup, now),

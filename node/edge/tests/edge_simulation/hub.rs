@@ -100,7 +100,11 @@ impl World {
             self.hub.save(at, &receipt_key, &receipt, time);
         }
         let outcomes = push.entries.iter().map(|entry| {
-            let time = self.tick();
+            let (time, current) = (self.tick(), self.hub.nodes[at].entry(&entry.key));
+            let guard = push.ticket.as_ref().filter(|_| self.hub.nodes.len() > 1);
+            if guard.is_some_and(|ticket| ticket.guards(&current, entry)) {
+                return Outcome::Guarded;
+            }
             let is_written = self.hub.write(at, &entry.key, entry.content.clone(), time);
             if is_written { Outcome::Written } else { Outcome::Unchanged }
         });
@@ -120,6 +124,7 @@ impl World {
             return Ok(changes);
         }
         let node = &self.hub.nodes[at];
+        changes.lacks_awaited = follow.awaited > Some(UnixMillis(node.complete_up_to));
         let settlement = match (changes.more, node.is_proven()) {
             (true, _) => Settlement::Behind,
             (false, true) => Settlement::Whole,

@@ -75,18 +75,26 @@ pub(crate) async fn write(
     context.count_items(0, entries.len())?;
     let _turn = edge.turn().await;
     let reported = edge.last_report(None).map(|last| last.at).unwrap_or_default();
-    let receipt = match ticket.map(|ticket| edge.receipt().next(&ticket, reported)) {
+    let receipt = match ticket.as_ref().map(|ticket| edge.receipt().next(ticket, reported)) {
         Some(None) => return Ok(Response::Outdated),
         Some(Some(receipt)) => Some(EdgeRecord::Receipt(edge.user, receipt).to_write()?),
         None => None,
     };
     let (mut outcomes, mut writes) = (Vec::new(), Vec::new());
+    // The receipts of a lone node account for all pushes.
+    let guard = ticket.filter(|it| !it.gaps.is_empty() && context.node.complete_up_to().is_some());
     for entry in entries {
         let key = edge.check(&entry.key).await?;
         if !edge.pushes(key.as_str()) {
             return Err(Error::NotGranted(format!("this edge is not assigned to push {key}")));
         }
         context.node.check_not_pulled(|prefix| is_within(key.as_str(), prefix))?;
+        if let Some(ticket) = &guard
+            && ticket.guards(&edge.entry(&key).await?, &entry)
+        {
+            outcomes.push(Outcome::Guarded);
+            continue;
+        }
         outcomes.push(match prepare(edge, &key, entry).await {
             Ok(None) => Outcome::Unchanged,
             Ok(Some(write)) => {

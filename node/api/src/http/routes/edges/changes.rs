@@ -25,6 +25,10 @@ const HOLDING_CHECK: Duration = Duration::from_secs(1);
 const PASSING_TIME: Duration = Duration::from_secs(1);
 
 pub(super) async fn answer(mut call: Call, mut follow: Follow) -> HandlerResult {
+    // Before the read, which then has these writes.
+    let lacks_awaited = follow.awaited.is_some_and(|awaited| {
+        call.node.complete_up_to().is_some_and(|complete| complete.millis() < awaited)
+    });
     let (node, mut watcher) = (call.node.clone(), watch(&call, &follow)?);
     let mut accounts = node.database().authenticator().changes();
     let mut disk = node.database().disk_changes();
@@ -70,7 +74,7 @@ pub(super) async fn answer(mut call: Call, mut follow: Follow) -> HandlerResult 
             || deadline <= now
             || node.database().lifecycle().ending_streams().is_cancelled()
         {
-            return respond(&follow, changes, held);
+            return respond(&follow, Changes { lacks_awaited, ..changes }, held);
         }
         if !changes.more {
             let check = follow.is_holding.then_some(HOLDING_CHECK);
