@@ -12,6 +12,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const _: Option<&str> = option_env!("KVS_LINK_FLAGS");
 
 fn main() -> ExitCode {
+    kvs_node::commands::allocator::start_without_huge_pages();
     kvs_node::commands::allocator::fit_to_limit();
     // The one provider of cryptography, for every library that asks for the process's own. It is
     // there already only if this was done before.

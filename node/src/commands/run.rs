@@ -55,10 +55,6 @@ pub(super) struct Run {
     #[arg(long, hide = true, requires = "instance")]
     on_terminal: bool,
 
-    /// Continue a node that has printed its greeting with this port, and has replaced its process
-    #[arg(long, hide = true)]
-    announced_port: Option<u16>,
-
     /// For tests: read from this file by how many milliseconds the clock is wrong
     #[arg(long, hide = true)]
     clock_offset: Option<PathBuf>,
@@ -110,10 +106,6 @@ impl Run {
 
     fn run_node(self, sources: Sources, format: LogFormat) -> CommandResult {
         let effective = sources.load()?;
-        // A pipe cannot be read again.
-        if sources.file.iter().all(|file| file.is_file()) {
-            allocator::fit_to_edge(&effective.settings, None);
-        }
         let clock: Arc<dyn Clock> = match self.clock_offset {
             None => Arc::new(SystemClock),
             Some(offset) => Arc::new(WrongClock(offset)),
@@ -129,11 +121,11 @@ impl Run {
         for warning in &effective.warnings {
             tracing::warn!("{warning}");
         }
+        allocator::fit_to_node(&effective.settings);
         let reload = Reload::new(sources, effective, logging);
         let platform = Platform { clock, newest_format };
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-        let result =
-            runtime.block_on(lifecycle::run(reload, &platform, &mut instance, self.announced_port));
+        let result = runtime.block_on(lifecycle::run(reload, &platform, &mut instance));
         if let (Err(Failure::Reason { text, .. }), true) = (&result, instance.must_log_failure()) {
             tracing::error!(reason = text, "the node failed");
         }

@@ -39,7 +39,8 @@ fn sizes_for_huge_pages(settings: &Settings) -> Range<u64> {
     GROWN_BYTES..caches / 2
 }
 
-fn allow_huge_pages(is_allowed: bool) {
+/// Child processes inherit this.
+pub fn allow_huge_pages(is_allowed: bool) {
     cfg_select! {
         target_os = "linux" => {
             use rustix::thread::{disable_transparent_huge_pages, transparent_huge_pages_are_disabled};

@@ -131,16 +131,6 @@ impl Instance {
         Ok(background.log.redirect_output()?)
     }
 
-    /// Registers a node that has replaced its process, without a second greeting. It serves even if that fails.
-    pub(super) fn register_again(&mut self, url: &str, settings: &Settings, node: &Node) {
-        if let Some(background) = &self.background {
-            // The record is still there. The output has to follow the log when that is reopened.
-            let _ = background.log.redirect_output();
-        } else {
-            self.lock = self.register_foreground(&self.record(url, settings, node)).ok();
-        }
-    }
-
     fn record(&self, url: &str, settings: &Settings, node: &Node) -> InstanceRecord {
         InstanceRecord {
             config: self.config.clone(),

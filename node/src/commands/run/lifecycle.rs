@@ -47,12 +47,11 @@ pub(super) async fn run(
     mut reload: Reload,
     platform: &Platform,
     instance: &mut Instance,
-    mut announced_port: Option<u16>,
 ) -> CommandResult {
     let mut signals = Signals::new()?;
-    let mut has_greeted = announced_port.is_some();
+    let mut has_greeted = false;
     let mut store_failures = StoreFailures::default();
-    let mut port = announced_port;
+    let mut port = None;
     loop {
         if instance.is_background() && reload.is_fenced() {
             return Err(Failure::new("this node is fenced: remove its name from `fenced`"));
@@ -74,9 +73,6 @@ pub(super) async fn run(
         let running = start(&settings, platform, &server, &reload)?;
         let node = running.node.clone();
         node.database().lifecycle().spawn_until_stop(fitting_memory);
-        if announced_port.take().is_some() {
-            instance.register_again(&url, &settings, &node);
-        }
         let shutdown = CancellationToken::new();
         let serving =
             node.database().lifecycle().spawn(server.serve(node.clone(), shutdown.clone()));
@@ -92,11 +88,7 @@ pub(super) async fn run(
             }
             Ended::Restart if node.database().lifecycle().wants_new_settings() => {
                 reload.replace_settings();
-                // A new process would not know of that signal.
-                if signals.has_stop() {
-                    return Ok(());
-                }
-                allocator::fit_to_edge(reload.settings(), port.filter(|_| has_greeted));
+                allocator::fit_to_node(reload.settings());
             }
             Ended::Restart => {}
         }

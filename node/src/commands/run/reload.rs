@@ -5,7 +5,6 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::Duration;
 
-use futures_util::FutureExt as _;
 use kvs_api::http::server::Tls;
 use kvs_config::{Effective, PeerTls, Settings};
 use kvs_core::causes::with_root_cause;
@@ -83,13 +82,6 @@ impl Signals {
         }
         tracing::info!("no longer fenced: starting");
         None
-    }
-
-    /// Takes a signal to stop, if one has arrived.
-    pub(super) fn has_stop(&mut self) -> bool {
-        [&mut self.interrupt, &mut self.terminate]
-            .into_iter()
-            .any(|signal| signal.recv().now_or_never().is_some())
     }
 
     async fn next(&mut self, checks: &mut Interval) -> Event {
