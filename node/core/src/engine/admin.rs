@@ -33,7 +33,12 @@ struct LeaveNotices {
     pending: BTreeMap<RequestId, NodeId>,
     acknowledged: BTreeSet<NodeId>,
     retry_at: Duration,
+    /// When members may be asked again that have refused the notice after the leave was complete.
+    paused_until: BTreeMap<NodeId, Duration>,
 }
+
+/// Such a member also learns of the leave from the others.
+const NOTICE_PAUSE: Duration = Duration::from_mins(1);
 
 impl LeaveState {
     /// For a store whose node has already left: other members may not know yet.
@@ -263,7 +268,8 @@ impl Engine {
         let me = self.config.node;
         // Its hello tells what a member knew before this notice. After the leave, only those are told that need it.
         let is_met = |peer: &Peer| match &peer.hello {
-            _ if !peer.reachable => false,
+            // A member that is empty or has left too refuses every notice.
+            _ if !peer.reachable || peer.is_known_empty() => false,
             hello if !self.has_finished_leaving() => hello.is_some() || peer.refusal.is_some(),
             hello => hello.as_ref().is_some_and(|hello| !hello.membership.departed.contains(&me)),
         };
@@ -271,6 +277,7 @@ impl Engine {
             .filter(|id| {
                 self.peers.get(id).is_some_and(is_met) && !notices.acknowledged.contains(id)
             })
+            .filter(|id| notices.paused_until.get(id).is_none_or(|until| *until <= now.uptime))
             .collect()
     }
 
@@ -300,6 +307,7 @@ impl Engine {
         response: &Result<PeerResponse, String>,
         now: Now,
     ) {
+        let is_finished = self.has_finished_leaving();
         let Some(notices) = self.leave_notices() else { return };
         let Some(id) = notices.pending.remove(&request_id) else { return };
         notices.retry_at = now.uptime + RETRY;
@@ -307,6 +315,8 @@ impl Engine {
         let knows = PeerResponse::Refused(Refusal::RefusedNodeIsStale);
         if matches!(response, Ok(PeerResponse::Pushed(_))) || response.as_ref() == Ok(&knows) {
             notices.acknowledged.insert(id);
+        } else if is_finished && response.is_ok() {
+            notices.paused_until.insert(id, now.uptime + NOTICE_PAUSE);
         }
     }
 

@@ -113,3 +113,37 @@ fn a_new_only_member_covers_earlier_sessions_at_once() {
     let written = Timestamp::at(at(0).wall.before(Duration::from_secs(5)));
     assert!(engine.coverage().covers(crate::id::NodeTag::of(node(7)), written));
 }
+
+#[test]
+fn a_node_that_has_left_does_not_keep_asking_members_that_refuse_its_notice() {
+    let left = Member { state: MemberState::Left, ..joined(1) };
+    let mut host =
+        Empty { members: (2..=4).map(joined).chain([left]).collect(), ..Empty::default() };
+    let mut engine = engine(&host, true, true);
+    for (id, phase) in [(2, Phase::Serving), (3, Phase::Serving), (4, Phase::Uninitialized)] {
+        let peer = engine.peers.entry(node(id)).or_default();
+        (peer.reachable, peer.hello) = (true, Some(*hello(id, phase, at(0).wall)));
+    }
+    let mut asked = Vec::new();
+    for second in 1..60 {
+        for effect in engine.step(Input::Tick, at(second), 0, &mut host) {
+            let Effect::SendRequest { peer, request_id, request: PeerRequest::Push(..) } = effect
+            else {
+                continue;
+            };
+            let response = if peer == node(2) {
+                PeerResponse::Pushed(Watermarks::default())
+            } else {
+                PeerResponse::Refused(Refusal::NotReady)
+            };
+            engine.step(
+                Input::Response { request_id, response: Ok(response) },
+                at(second),
+                0,
+                &mut host,
+            );
+            asked.push(peer);
+        }
+    }
+    assert_eq!(asked, [2, 3, 3].map(node));
+}
