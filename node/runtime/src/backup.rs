@@ -39,7 +39,7 @@ use kvs_storage::store::RocksStore;
 use thiserror::Error;
 use tokio::runtime::Handle;
 
-pub use archive::{DamageError, Progress};
+pub use archive::{DamageError, Progress, check_checksum};
 pub use catalog::{CatalogError, Found, find, unpack};
 pub use create::{CreateError, create_in};
 use kvs_system::time::monotonic;

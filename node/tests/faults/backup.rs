@@ -73,8 +73,13 @@ async fn a_backup_during_which_the_process_is_killed_is_complete_or_absent() {
     for found in &found {
         backup::verify(&storage, &found.name, &std::env::temp_dir(), &Progress::default()).unwrap();
     }
-    let files = std::fs::read_dir(folder).unwrap().count();
-    assert_eq!(files, 2 * found.len(), "there are other files than complete backups");
+    // A kill just before the manifest leaves a complete archive.
+    for file in std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
+        if !found.iter().any(|found| file.ends_with(found.name.manifest())) {
+            assert_eq!(file.extension().unwrap(), "zst");
+            backup::check_checksum(std::fs::File::open(file).unwrap()).unwrap();
+        }
+    }
     assert!(!home.data().join("backup.tmp").exists());
     println!("{} of {rounds} backups were complete when the process was killed", found.len() - 1);
 }

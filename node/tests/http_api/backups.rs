@@ -54,6 +54,7 @@ async fn a_name_cannot_leave_the_backup_folder() {
         let refused = node.get(&format!("/api/backups/{name}")).await;
         refused.assert_problem(404, "backup-absent", "there is no backup");
     }
+    node.put("/api/backups/x", "1").await.assert_problem(405, "method-not-allowed", "DELETE");
     node.delete("/api/backups/a/b").await.assert_problem(404, "no-route", "no such route");
     node.delete("/api/backups/").await.assert_problem(404, "no-route", "no such route");
     node.delete("/api/backups").await.assert_problem(405, "method-not-allowed", "GET, HEAD, POST");

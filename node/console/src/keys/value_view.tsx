@@ -7,6 +7,7 @@ import { may } from "../identity";
 import { usePage } from "../ui/context";
 import { Command, Copy, Name, size, Time } from "../ui/parts";
 import { useResource } from "../ui/resource";
+import { save } from "../ui/save";
 import { CopyKey, DeleteKey } from "./dialogs";
 import { type Draft, Editing } from "./editing";
 import type { Stored } from "./key";
@@ -174,14 +175,8 @@ export function Content({ path, value, form }: { path: string; value: Value; for
 
 function Download({ path, value }: { path: string; value: Value }) {
   const download = () => {
-    const url = URL.createObjectURL(new Blob([value.bytes], { type: "application/octet-stream" }));
     const name = path.split("/").at(-1) ?? "value";
-    const link = Object.assign(document.createElement("a"), {
-      href: url,
-      download: isJson(value.contentType) ? `${name}.json` : name,
-    });
-    link.click();
-    URL.revokeObjectURL(url);
+    save(value.bytes, isJson(value.contentType) ? `${name}.json` : name);
   };
   return (
     <button type="button" onClick={download}>

@@ -218,6 +218,12 @@ pub(super) fn survey(from: impl Read, into: &Path) -> Result<Packed, DamageError
     Ok(Packed { archive: finish(archive).map_err(broken)?, files })
 }
 
+/// Reads an archive to its end, without unpacking it.
+pub fn check_checksum(from: impl Read) -> Result<(), DamageError> {
+    zstd::stream::copy_decode(from, io::sink())
+        .map_err(|error| DamageError::Archive(error.to_string()))
+}
+
 /// Reads what follows the last file, and returns the digest of the whole archive.
 fn finish<R: Read>(
     archive: Archive<Decoder<'_, BufReader<Hashing<'_, R>>>>,

@@ -1,7 +1,7 @@
 //! Lists, reads and deletes backups.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
 use std::time::Duration;
@@ -138,20 +138,13 @@ pub(super) fn delete(
     Ok(there)
 }
 
-/// Removes what a node left when it was killed during a backup.
+/// Removes what a node left when it was killed during a backup. An archive without a manifest is complete and can be
+/// restored, so it stays for as long as other backups.
 pub(super) fn remove_interrupted(
     storage: &dyn BackupStorage,
     node: NodeId,
 ) -> Result<(), BackupStorageError> {
-    storage.remove_unfinished(&BackupName::prefix(node))?;
-    let files = storage.list()?;
-    let is_there = |file: &str| files.iter().any(|stored| stored.file == file);
-    let names = files.iter().filter_map(|stored| BackupName::of_archive(&stored.file));
-    for name in names.filter(|name| name.is_of(node) && !is_there(&name.manifest())) {
-        tracing::info!(backup = %name, "removing an interrupted backup");
-        storage.delete(&name.archive())?;
-    }
-    Ok(())
+    storage.remove_unfinished(&BackupName::prefix(node))
 }
 
 /// Deletes the backups of a node that are older than both `retention` and `kept`, once `kept` was read back intact.
@@ -166,9 +159,10 @@ pub(super) fn prune(
 ) -> Result<Vec<BackupName>, CatalogError> {
     // Names of one node sort by time.
     let oldest = BackupName::new(node, now.before(retention)).min(kept.clone());
-    let names =
-        storage.list()?.into_iter().filter_map(|stored| BackupName::of_manifest(&stored.file));
-    let old: Vec<_> = names.filter(|name| name.is_of(node) && *name < oldest).collect();
+    let names = storage.list()?.into_iter().filter_map(|stored| {
+        BackupName::of_manifest(&stored.file).or_else(|| BackupName::of_archive(&stored.file))
+    });
+    let old: BTreeSet<_> = names.filter(|name| name.is_of(node) && *name < oldest).collect();
     if !old.is_empty() {
         let data = UntilStopped(storage.open(&kept.archive())?, stop);
         archive::unpack(&read_manifest(storage, kept)?, data, None, &Progress::default())
@@ -177,7 +171,7 @@ pub(super) fn prune(
     for name in &old {
         delete(storage, name)?;
     }
-    Ok(old)
+    Ok(old.into_iter().collect())
 }
 
 struct UntilStopped<'a, R>(R, &'a CancellationToken);

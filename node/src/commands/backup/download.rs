@@ -1,13 +1,13 @@
 //! `kvs backup download`.
 
-use std::io::Write as _;
+use std::io::{Seek as _, Write as _};
 use std::path::PathBuf;
 
 use clap::Args;
 use futures_util::TryStreamExt as _;
 use kvs_cli::remote::Remote;
 use kvs_cli::{CommandResult, Failure, output};
-use kvs_runtime::backup::BackupName;
+use kvs_runtime::backup::{BackupName, check_checksum};
 use kvs_system::config::Environment;
 use kvs_system::draft::{Draft, PRIVATE, Survives};
 
@@ -51,6 +51,13 @@ impl Download {
             draft.file().write_all(&part).map_err(failed)?;
             size += part.len();
         }
+        draft.file().rewind().map_err(failed)?;
+        check_checksum(draft.file()).map_err(|damage| {
+            Failure::new(format!(
+                "backup {}: {damage}; {file} was not written, so choose another backup",
+                self.name
+            ))
+        })?;
         draft.publish(&path, Survives::New).map_err(failed)?;
         if self.remote.json {
             return output::json(&serde_json::json!({ "file": file, "size": size }));

@@ -151,7 +151,7 @@ impl Restore {
         }
         if self.revoke_tokens {
             return output::line(format_args!(
-                "the node revokes all tokens at its start, and writes a new one to {dir}/root-token; users and edges that \
+                "the node revokes all tokens at its first start with `auth_enabled`, and writes a new one to {dir}/root-token; users and edges that \
                  were disabled or deleted since the backup are back, and those with a certificate, an external identity or \
                  an invitation can log in: disable or delete them again"
             ));

@@ -77,13 +77,12 @@ impl AuditContext {
         }
     }
 
-    /// The right of a route by which administrators change something.
+    /// The right of a route by which administrators change something, or take a copy of all data.
     fn admin_right(&self) -> Option<Right> {
         let route = self.route?;
         match route.access {
-            Access::Admin(right) | Access::Accounts(right) => {
-                Some(right).filter(|_| route.method != Method::GET)
-            }
+            Access::Admin(right) | Access::Accounts(right) => Some(right)
+                .filter(|_| route.method != Method::GET || right == Right::DownloadBackups),
             _ => None,
         }
     }

@@ -153,6 +153,18 @@ async fn the_next_backup_removes_what_a_killed_one_left() {
 }
 
 #[tokio::test]
+async fn the_next_backup_keeps_a_recent_archive_whose_manifest_is_lost() {
+    let home = Home::new();
+    let running = home.start();
+    let name = back_up(&running.node).await.name;
+    std::fs::remove_file(home.path(&format!("backups/{name}.manifest.json"))).unwrap();
+    home.clock.advance(Duration::from_secs(1));
+    back_up(&running.node).await;
+    assert!(home.files().contains(&format!("{name}.tar.zst")), "{:?}", home.files());
+    running.stop().await.unwrap();
+}
+
+#[tokio::test]
 async fn a_backup_leaves_the_reserve_of_the_disk_free_and_failures_are_reported() {
     let home = Home::new();
     // A file in place of the folder.
