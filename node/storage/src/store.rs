@@ -191,9 +191,7 @@ pub trait Store: Read + fmt::Debug + Send + Sync + 'static {
 #[derive(Clone, Debug, Error)]
 pub enum StoreError {
     /// Nothing was written. Reads still work.
-    #[error(
-        "the disk is full: {} MiB are free, and `disk_reserve` keeps {} MiB", .free >> 20, .reserve >> 20
-    )]
+    #[error("the disk is full: {}, and `disk_reserve` keeps {} MiB", disk_space::describe_free(*.free), .reserve >> 20)]
     Full { free: u64, reserve: u64 },
     #[error("damaged data: {0}")]
     Damaged(String),

@@ -51,6 +51,14 @@ pub fn free_space(directory: &Path) -> io::Result<u64> {
     Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
 }
 
+/// The system reports a lack of inodes like a lack of bytes.
+pub(super) fn describe_free(bytes: u64) -> String {
+    match bytes {
+        0 => "it has no free bytes or no free inodes".to_owned(),
+        bytes => format!("{} MiB are free", bytes >> 20),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -70,5 +78,11 @@ mod tests {
         assert_eq!(allowed(100), (true, true));
         assert_eq!((allowed(99), allowed(50)), ((false, true), (false, true)));
         assert_eq!(allowed(49), (false, false));
+    }
+
+    #[test]
+    fn only_a_disk_that_takes_nothing_may_lack_inodes() {
+        let text = |free| DiskSpace { free, reserve: 4 << 20 }.error().to_string();
+        assert!(text(0).contains("inodes") && text(3 << 20).contains(": 3 MiB are free"));
     }
 }
