@@ -186,6 +186,9 @@ async fn after_thirty_days_only_differences_travel_and_the_token_is_renewed() {
         hub.clock.pass(days * DAY);
         clock.set(days * DAY);
         hub.until_listed(|edge| edge.state == "silent").await;
+        let health: serde_json::Value =
+            hub.root.call_route(Method::GET, "health", &()).await.unwrap();
+        assert!(health["problems"].to_string().contains("edges-silent"), "{health}");
         let before = hub.proxy.bytes();
         edge = start_edge(&clock.home).await;
         assert!(hub.proxy.bytes() - before <= most, "{} bytes", hub.proxy.bytes() - before);

@@ -232,6 +232,19 @@ async fn a_silent_machine_still_has_to_confirm_after_the_clock_of_the_hub_has_ju
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_edge_is_silent_only_for_the_time_in_which_its_hub_has_run() {
+    let hub = Hub::start("").await;
+    hub.shop("").await.1.kill();
+    let is_silent = || hub.home.run(["edge", "list"]).contains("silent");
+    hub.process.stop().await;
+    hub.clock.set(3_600_000);
+    let _process = hub.home.start_ready().await;
+    assert!(!is_silent());
+    hub.clock.pass(2 * 3_600_000);
+    assert!(is_silent());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn every_node_of_the_hub_lists_an_edge_that_moves_between_them() {
     let site = Site::new();
     let homes = site.cluster::<2>(AUTH);
