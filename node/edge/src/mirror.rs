@@ -72,8 +72,8 @@ pub struct Mirror<H> {
     /// The uptime at which `hub_cursor` last advanced.
     followed_at: Duration,
     is_hub_cut_off: bool,
-    /// [`State::stale`] of a hub that is an edge itself.
-    stale_at_hub: BTreeMap<String, UnixMillis>,
+    /// The stale prefixes of a hub that is an edge itself.
+    stale_at_hub: BTreeMap<String, u64>,
     held: Held,
     stored: Stored,
     /// Changes may have been missed, and not all prefixes were compared since.
@@ -93,8 +93,8 @@ pub struct Mirror<H> {
     /// The uptime at which another store last pushed under this name, while the mirror ran.
     clone_seen: Option<Duration>,
     downtime: Option<Downtime>,
-    /// Whether a hub with receipts has answered since the start.
-    has_checked_receipt: bool,
+    /// The hub's timestamp of the first report since the start, if it keeps receipts.
+    first_report: Option<UnixMillis>,
     transition: Transition,
     retry: Backoff,
 }
@@ -147,7 +147,7 @@ impl<H: Host> Mirror<H> {
             refused_retry: Backoff::default(),
             corrections: Corrections::default(),
             clone_seen: None,
-            has_checked_receipt: false,
+            first_report: None,
             transition: Transition::default(),
             retry: Backoff::default(),
         };
@@ -389,9 +389,6 @@ impl<H: Host> Mirror<H> {
         let behind = self.is_catching_up.then(|| "the edge is catching up with the hub".to_owned());
         let cut_off = "the node of the hub that answers reaches no other, and may lack changes";
         let cut_off = self.is_hub_cut_off.then(|| cut_off.to_owned());
-        let stale = self.stale_at_hub.keys().next().map(|prefix| {
-            format!("{prefix} may be out of date, since the hub is an edge that is not in sync with its own hub")
-        });
         let fault = self.lasting_fault.as_ref().map(Fault::to_string);
         let kept = self.eviction.as_ref().and_then(|result| result.as_ref().err());
         let kept =
@@ -404,7 +401,6 @@ impl<H: Host> Mirror<H> {
             .or(kept)
             .or(cut_off)
             .or(behind)
-            .or(stale)
             .or_else(|| self.host.route_problem())
             .or_else(|| self.reported.as_ref()?.problem())
     }

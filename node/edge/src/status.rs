@@ -1,5 +1,6 @@
 //! What an edge and its hub show of a mirror. Times are in Unix milliseconds.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kvs_types::UnixMillis;
@@ -35,6 +36,10 @@ pub struct EdgeStatus {
     pub is_change_held: bool,
     /// The mirrored prefixes.
     pub prefixes: Vec<MirroredPrefix>,
+    /// The pulled prefixes that may lack changes of their owner, each with the time at which it was last current. If the
+    /// cause is at an edge above this one, there is no error.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub stale: BTreeMap<String, u64>,
     /// The first of the keys that cannot be copied. They are tried again.
     pub refused: Vec<RefusedKey>,
     /// The last restores, replacements and similar events, the oldest first.

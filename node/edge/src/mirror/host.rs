@@ -1,6 +1,5 @@
 //! What the mirror needs from the node that runs it.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kvs_types::{NodeId, Timestamp, UnixMillis, VersionId};
@@ -135,9 +134,6 @@ pub struct State {
     /// Whether the error of the status only says that the mirror has yet to make its first attempt.
     #[serde(default)]
     pub is_starting: bool,
-    /// The pulled prefixes that may lack changes of their owner, each with the time at which it was last current.
-    #[serde(default)]
-    pub stale: BTreeMap<String, UnixMillis>,
     /// Whether the last invitation is shared.
     #[serde(default)]
     pub is_shared: bool,

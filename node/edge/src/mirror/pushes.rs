@@ -3,8 +3,8 @@
 //! | the receipt is of a push that | what happened | what follows |
 //! | --- | --- | --- |
 //! | is before the last one | the hub went back | keys that only the hub has were deleted, and are deleted again |
-//! | is unknown, at the first contact of a run | the edge went back | the hub's later values return; writes since the start are pushed |
-//! | is unknown, later in a run | a clone runs | both keep their values, and only new writes are pushed |
+//! | is unknown, and from before the first contact of a run | the edge went back | the hub's later values return; writes since the start are pushed |
+//! | is unknown, and later | a clone runs | both keep their values, and only new writes are pushed |
 
 use std::time::Duration;
 
@@ -141,7 +141,8 @@ impl<H: Host> Mirror<H> {
         }
         let Some(now) = hub.received.filter(|_| !hub.is_replaced) else { return };
         let pushes_keys = self.state.status.in_direction(Direction::Push).next().is_some();
-        if !std::mem::replace(&mut self.has_checked_receipt, true) && pushes_keys {
+        if self.first_report.is_none() && pushes_keys {
+            self.first_report = Some(now);
             self.note_gap(self.state.pushes.agreed, now);
         }
         let has_history = self.state.contact.is_some_and(|last| last.user == hub.contact.user);
@@ -198,8 +199,10 @@ impl<H: Host> Mirror<H> {
         };
         fork.add_to(&mut state.pushes.forks);
         if is_certain {
-            self.clone_seen = start.is_none().then(|| self.host.uptime());
-            state.status.note(self.host.now(), if start.is_none() { CLONED } else { WENT_BACK });
+            // A number begins at the time of its sender's last report. A lagging node shows an old receipt only later.
+            let is_clone = start.is_none() && Some(UnixMillis(push.number)) > self.first_report;
+            self.clone_seen = is_clone.then(|| self.host.uptime());
+            state.status.note(self.host.now(), if is_clone { CLONED } else { WENT_BACK });
         }
     }
 

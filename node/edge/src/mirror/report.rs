@@ -156,7 +156,6 @@ impl<H: Host> Mirror<H> {
         let mut prefixes = self.state.status.prefixes.iter().zip(&self.phases);
         self.reported.is_some()
             && !self.is_hub_cut_off
-            && self.stale_at_hub.is_empty()
             && !self.state.is_partial
             && prefixes.all(|(at, phase)| at.direction == Direction::Push || phase.is_compared())
     }

@@ -3,8 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kvs_types::UnixMillis;
-
 use super::compare::Phase;
 use super::{FIRST_RETRY, Host, Mirror};
 use crate::status::{CopyState, Direction, MirroredPrefix};
@@ -13,7 +11,7 @@ impl<H: Host> Mirror<H> {
     /// Notes [`Changes::stale`](crate::message::Changes::stale). It has ages, since the clocks of the stores may differ.
     pub(super) fn note_stale_hub(&mut self, ages: Vec<(String, u64)>) {
         let now = self.host.now();
-        let dated = |(prefix, seconds)| (prefix, now.before(Duration::from_secs(seconds)));
+        let dated = |(prefix, seconds)| (prefix, now.before(Duration::from_secs(seconds)).0);
         self.stale_at_hub = ages.into_iter().map(dated).collect();
     }
 
@@ -26,20 +24,19 @@ impl<H: Host> Mirror<H> {
                 Some((at.prefix.clone(), self.stale_since(at, phase, contact)?))
             })
             .collect();
-        !std::mem::replace(&mut self.state.stale, stale).keys().eq(self.state.stale.keys())
+        !std::mem::replace(&mut self.state.status.stale, stale).keys().eq(self
+            .state
+            .status
+            .stale
+            .keys())
     }
 
-    fn stale_since(
-        &self,
-        at: &MirroredPrefix,
-        phase: &Phase,
-        contact: Option<u64>,
-    ) -> Option<UnixMillis> {
-        let known = self.state.stale.get(&at.prefix).copied();
+    fn stale_since(&self, at: &MirroredPrefix, phase: &Phase, contact: Option<u64>) -> Option<u64> {
+        let known = self.state.status.stale.get(&at.prefix).copied();
         // A single failure is what the restart of one node of the hub causes.
         let is_interrupted = self.retry.delay > FIRST_RETRY && self.reported.is_none();
         if is_interrupted || self.is_hub_cut_off || phase.has_gap() {
-            return known.or(Some(UnixMillis(contact.unwrap_or(at.since))));
+            return known.or(contact).or(Some(at.since));
         }
         let has_caught_up = self.reported.is_some() && !self.is_holding();
         known.filter(|_| !has_caught_up).or(self.stale_at_hub.get(&at.prefix).copied())

@@ -54,7 +54,10 @@ fn check(world: &mut World) {
 
 /// Stops tracking the values that are listed as conflicts, and returns those that no store has any more.
 fn take_missing(world: &mut World) -> Vec<(String, Content)> {
-    let stores = || world.edges.iter().map(|edge| &edge.store).chain([&world.hub]);
+    // A replaced value does not survive on a node that merely lags.
+    let mut hub = world.hub.clone();
+    hub.converge(world.now);
+    let stores = || world.edges.iter().map(|edge| &edge.store).chain([&hub]);
     let is_pushed = |key: &str| key.starts_with("shops/");
     world.unreplaced.retain(|(key, value)| {
         is_pushed(key) && !stores().any(|store| store.conflicts.contains(value))

@@ -41,7 +41,7 @@ fn snapshots_and_clones_undo_nothing_at_the_hub() {
 
 #[test]
 fn every_write_survives_or_is_overwritten_knowingly_or_listed_as_a_conflict() {
-    run_seeds(50, &[], conflicts::trial);
+    run_seeds(50, &[97, 460, 689, 1_971], conflicts::trial);
 }
 
 #[test]

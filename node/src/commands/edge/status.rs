@@ -65,6 +65,10 @@ pub(super) fn print(status: &EdgeStatus) -> CommandResult {
         ]);
     }
     table.print()?;
+    for (prefix, since) in &status.stale {
+        let (prefix, since) = (format::key(prefix), time(Some(*since)));
+        output::line(format_args!("{prefix} may lack the changes of its owner since {since}"))?;
+    }
     for refused in &status.refused {
         output::line(format_args!(
             "not copied: {}: {}",

@@ -356,3 +356,16 @@ async fn a_delete_that_a_join_undoes_is_listed_as_a_conflict() {
     let _edge = start_edge(&home.with_settings(&hub.invite(SHOP))).await;
     assert_eq!(conflicts(&home), ["state/a null 1"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_edge_below_an_offline_one_has_no_error_and_knows_what_is_stale() {
+    let hub = Hub::start("").await;
+    let (region, _process) = hub.shop(super::AUTH).await;
+    hub.proxy.cut();
+    let home = hub.site.home(3, &super::invite(&region, "till --pull catalog --pull state"));
+    let till = start_edge(&home).await;
+    until_status(&till.client(), |it| it.error.is_none() && it.stale.keys().eq(["catalog"])).await;
+    assert!(home.run(["edge", "status"]).contains("catalog may lack the changes"));
+    hub.proxy.repair();
+    until_status(&till.client(), |status| status.stale.is_empty()).await;
+}

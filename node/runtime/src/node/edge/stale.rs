@@ -41,7 +41,8 @@ impl Node {
             && now.since(contact) <= SILENT_AFTER;
         let is_stopped = known.running.is_none() && !runs_elsewhere;
         let with_age = |at: &MirroredPrefix| {
-            let since = state.stale.get(&at.prefix).copied().or(is_stopped.then_some(contact))?;
+            let since = state.status.stale.get(&at.prefix).copied().map(UnixMillis);
+            let since = since.or(is_stopped.then_some(contact))?;
             Some((at.prefix.clone(), now.since(since)))
         };
         Some(state.status.in_direction(Direction::Pull).filter_map(with_age).collect())
