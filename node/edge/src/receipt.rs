@@ -56,12 +56,16 @@ pub struct Gap {
     pub until: UnixMillis,
 }
 
+impl Gap {
+    pub(crate) fn contains(self, hub: &Entry) -> bool {
+        Some(self.from) < hub.written && hub.written < Some(self.until)
+    }
+}
+
 impl Ticket {
     /// Whether the `pushed` entry would replace a value that the edge may never have seen.
     pub fn guards(&self, current: &Entry, pushed: &Entry) -> bool {
-        let has_it =
-            |gap: &Gap| Some(gap.from) < current.written && current.written < Some(gap.until);
-        self.gaps.iter().any(has_it)
+        self.gaps.iter().any(|gap| gap.contains(current))
             && current.content != pushed.content
             && current.hash().is_some_and(|hash| !self.listed.contains(&hash))
     }

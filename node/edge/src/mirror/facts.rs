@@ -37,6 +37,7 @@ impl<H: Host> Mirror<H> {
                 .iter()
                 .any(|fork| fork.has_replaced(local, hub, since, is_returned)),
             is_outdated: is_replaced && self.is_delivered(at, local)
+                || is_returned && self.is_from_gap(hub) && self.journals().len() == 1
                 || goes_by_dates && hub.written >= local.entry.written,
             is_hub_unseen: self.is_unseen(hub, provenance),
             has_clone: self.clone_seen.is_some(),
@@ -59,6 +60,7 @@ impl<H: Host> Mirror<H> {
     fn is_unseen(&self, hub: &Entry, local: Provenance) -> bool {
         let was_equal = matches!(local, Provenance::Returned | Provenance::Delivered);
         self.state.pushes.forks.iter().any(|fork| hub.written > Some(fork.agreed))
+            || was_equal && self.is_from_gap(hub)
             || hub.content.is_some() && (was_equal || self.is_awaited(&hub.key))
     }
 

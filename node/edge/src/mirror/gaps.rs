@@ -8,6 +8,7 @@
 use kvs_types::UnixMillis;
 
 use super::{Host, Mirror};
+use crate::message::Entry;
 use crate::receipt::{Gap, MAX_RUNS};
 
 impl<H: Host> Mirror<H> {
@@ -18,6 +19,10 @@ impl<H: Host> Mirror<H> {
         if gaps.len() > MAX_RUNS {
             gaps[0].until = gaps.remove(1).until;
         }
+    }
+
+    pub(super) fn is_from_gap(&self, hub: &Entry) -> bool {
+        self.state.pushes.gaps.iter().any(|gap| gap.contains(hub))
     }
 
     /// The time up to which the hub has to prove that it has all writes.

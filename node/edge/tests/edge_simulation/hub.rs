@@ -124,7 +124,8 @@ impl World {
             return Ok(changes);
         }
         let node = &self.hub.nodes[at];
-        changes.lacks_awaited = follow.awaited > Some(UnixMillis(node.complete_up_to));
+        changes.lacks_awaited =
+            self.lacks_hub_node || follow.awaited > Some(UnixMillis(node.complete_up_to));
         let settlement = match (changes.more, node.is_proven()) {
             (true, _) => Settlement::Behind,
             (false, true) => Settlement::Whole,

@@ -286,21 +286,28 @@ fn a_node_that_reaches_the_hub_second_undoes_no_write_since_the_first_did() {
 
 #[test]
 fn a_spare_or_a_snapshot_that_reaches_a_lagging_node_undoes_nothing_after_the_partition() {
-    for is_spare in [true, false] {
+    for (is_spare, restarts, has_value) in
+        [(true, false, true), (false, false, true), (true, true, true), (true, true, false)]
+    {
         play(|simulation| {
             let snapshot = simulation.world().edges[0].clone();
             simulation.world().hub.nodes.truncate(1);
             let lagging = simulation.world().hub.nodes[0].clone();
             // The second edge would wait for its session.
             simulation.world().edges[1].is_offline = true;
-            simulation.world().change(STOCK, true);
+            simulation.world().change(STOCK, has_value);
             simulation.settle();
             let ahead = std::mem::replace(&mut simulation.world().hub.nodes[0], lagging);
             simulation.world().edges[0] =
                 if is_spare { Edge { is_spare, ..Edge::new(1, PUSHED[0]) } } else { snapshot };
+            simulation.world().lacks_hub_node = true;
             simulation.boot(0);
             simulation.world().change("shops/1/new", true);
             simulation.settle();
+            if restarts {
+                simulation.boot(0);
+                simulation.settle();
+            }
             // The write arrives with its old timestamp, and its receipt has lost against the later one.
             let mut world = simulation.world();
             let (time, mut version) = (world.tick(), ahead.versions[STOCK].clone());

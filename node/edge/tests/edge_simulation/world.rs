@@ -34,6 +34,8 @@ pub(crate) struct World {
     /// The share of requests that fail, before or after the hub has them.
     pub(crate) loss: f64,
     pub(crate) is_busy: bool,
+    /// Whether the hub has a further node, which the others do not reach.
+    pub(crate) lacks_hub_node: bool,
     pub(crate) is_edge_full: bool,
     /// How often an edge has asked for values.
     pub(crate) reads: usize,
@@ -175,6 +177,7 @@ impl Simulation {
             edges: vec![Edge::new(1, PUSHED[0]), Edge::new(random.random_range(1..=3), PUSHED[1])],
             loss: 0.0,
             is_busy: false,
+            lacks_hub_node: false,
             is_edge_full: false,
             reads: 0,
             outdated_timestamp: None,
