@@ -143,6 +143,9 @@ pub struct Report {
     /// Whether the pulled prefixes follow the hub despite the error.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_current: bool,
+    /// The seconds for which the hub itself has had [stale](Changes::stale) prefixes.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub stale_for: u64,
     /// `None` from release 0.2.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub known: Option<Known>,
@@ -235,7 +238,7 @@ pub struct Changes {
     /// Whether this node of the hub reaches no other, and may lack their changes.
     #[serde(default)]
     pub is_cut_off: bool,
-    /// If the hub is an edge itself: the prefixes in which it may lack the changes of so many seconds.
+    /// The pulled prefixes in which this node may lack the changes of so many seconds: it is cut off, or an edge itself.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stale: Vec<(String, u64)>,
     /// Whether the hub has another assignment, which the next report gets.

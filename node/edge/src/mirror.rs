@@ -72,7 +72,7 @@ pub struct Mirror<H> {
     /// The uptime at which `hub_cursor` last advanced.
     followed_at: Duration,
     is_hub_cut_off: bool,
-    /// The stale prefixes of a hub that is an edge itself.
+    /// From [`Changes::stale`], each with the time at which it was last current.
     stale_at_hub: BTreeMap<String, u64>,
     held: Held,
     stored: Stored,

@@ -68,6 +68,7 @@ impl<H: Host> Mirror<H> {
             contact: self.state.contact,
             events: self.state.status.events.clone(),
             is_current: error.is_some() && self.is_current(),
+            stale_for: self.seconds_stale_at_hub(),
             error,
             known: Some(Known(self.state.grants.stamp, stamp(&profile), self.state.pushes.receipt)),
             after: self.reported.as_mut().and_then(|last| last.last_attempt.take()),

@@ -360,12 +360,21 @@ async fn a_delete_that_a_join_undoes_is_listed_as_a_conflict() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_edge_below_an_offline_one_has_no_error_and_knows_what_is_stale() {
     let hub = Hub::start("").await;
-    let (region, _process) = hub.shop(super::AUTH).await;
+    let clock = TestClock::new(hub.site.home(2, &hub.invite(SHOP)).with_settings(super::AUTH));
+    let (region, _process) = (clock.home.clone(), start_edge(&clock.home).await);
     hub.proxy.cut();
+    let above = administrator(&region);
+    until_status(&above, |status| !status.stale.is_empty()).await;
     let home = hub.site.home(3, &super::invite(&region, "till --pull catalog --pull state"));
+    clock.pass(20_000);
     let till = start_edge(&home).await;
     until_status(&till.client(), |it| it.error.is_none() && it.stale.keys().eq(["catalog"])).await;
     assert!(home.run(["edge", "status"]).contains("catalog may lack the changes"));
+    wait::until("the region does not call the till current", async || {
+        let edges: Vec<super::Edge> = above.list_route("api/edges").await.unwrap();
+        edges[0].current_at.is_some_and(|at| Some(at + 10_000) < edges[0].last_contact)
+    })
+    .await;
     hub.proxy.repair();
     until_status(&till.client(), |status| status.stale.is_empty()).await;
 }

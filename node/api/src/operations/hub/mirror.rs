@@ -138,15 +138,16 @@ pub(crate) async fn changes(
     prefixes: &[String],
     logged: &[(&Logged, Option<&Version>)],
 ) -> Result<Changes, Error> {
-    let is_cut_off = edge.context.node.cut_off_for().is_some();
-    let mut changes = Changes { is_cut_off, ..Changes::default() };
+    let cut_off = edge.context.node.cut_off_for();
+    let mut changes = Changes { is_cut_off: cut_off.is_some(), ..Changes::default() };
     let (mut listed, stale) = (HashSet::new(), edge.context.node.stale_prefixes());
     for prefix in prefixes {
         if let Err(refusal) = edge.check(prefix).await {
             changes.refused.push((prefix.clone(), format!("the hub answers: {refusal}")));
             continue;
         }
-        changes.stale.extend(stale.age_of(prefix).map(|age| (prefix.clone(), age.as_secs())));
+        let age = stale.age_of(prefix).max(cut_off).filter(|_| !edge.pushes(prefix));
+        changes.stale.extend(age.map(|age| (prefix.clone(), age.as_secs())));
         // The last change of a key counts, such as its expiry after its write.
         let within = logged.iter().rev().filter(|(it, _)| is_within(it.key.as_str(), prefix));
         for &(change, version) in within {

@@ -1,5 +1,7 @@
 //! Keeps the last report of each edge, and answers with what is new for that edge.
 
+use std::time::Duration;
+
 use kvs_edge::invitation::Grant;
 use kvs_edge::message::{Assignment, Contact, Known, Profile, Report, Welcome};
 use kvs_edge::mirror::Fault;
@@ -103,7 +105,8 @@ fn has_room(edge: &InvitedCaller<'_>) -> bool {
 fn complete(edge: &InvitedCaller<'_>, mut report: Report, last: Option<Received>) -> StoredReport {
     let last = last.filter(|last| last.report.store == report.store);
     let is_current = report.error.is_none() || report.is_current;
-    let current_at = is_current.then(|| edge.context.database().times().timestamp);
+    let age = Duration::from_secs(report.stale_for);
+    let current_at = is_current.then(|| edge.context.database().times().timestamp.before(age));
     let current_at = current_at.or(last.as_ref().and_then(|last| last.current_at));
     let mut interleaved = last.as_ref().map(|last| last.interleaved.clone()).unwrap_or_default();
     if last.as_ref().zip(report.after).is_some_and(|(last, own)| last.at > own) {
