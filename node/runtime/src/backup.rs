@@ -158,7 +158,14 @@ impl Backups {
         name: &BackupName,
     ) -> Result<Option<(impl Read + Send + use<>, u64)>, BackupStorageError> {
         let found = self.storage.list()?.into_iter().find(|stored| stored.file == name.archive());
-        found.map(|stored| Ok((self.storage.open(&stored.file)?, stored.size))).transpose()
+        let Some(stored) = found else { return Ok(None) };
+        if catalog::read_manifest(&*self.storage, name)
+            .is_ok_and(|it| it.archive.size != stored.size)
+        {
+            let what = format!("serve {name}, whose size does not match its manifest, from");
+            return Err(BackupStorageError::failed(&self.storage, what, "the backup is damaged"));
+        }
+        Ok(Some((self.storage.open(&stored.file)?, stored.size)))
     }
 
     /// Deletes a backup, and returns whether it existed. Blocks.

@@ -159,6 +159,8 @@ fn a_downloaded_backup_is_restored_under_any_name_unless_it_is_damaged() {
     let stored = format!("{}.tar.zst", original.trim_end_matches(".tar.zst"));
     std::fs::write(machine.path(&stored), flipped).unwrap();
     one_line(&machine.kvs(download).assert().code(1), ["was not written"]);
+    std::fs::write(machine.path(&stored), "").unwrap();
+    one_line(&machine.kvs(download).assert().failure(), ["does not match its manifest"]);
     assert!(!machine.path("my backup (1)").exists());
     assert!(machine.run(["audit", "list", "--server", &url]).contains("admin:backups:download"));
 }
