@@ -219,7 +219,9 @@ impl<H: Host> Mirror<H> {
         }
         self.is_catching_up &= has_compared || self.has_unwritten_comparison();
         let has_news = self.lasting_fault.is_some() || self.problem() != self.state.status.error;
-        self.follow_hub(self.may_wait() && !(has_more || has_compared || has_news)).await
+        // Prefixes stay stale until a step has succeeded.
+        let is_back = !self.retry.delay.is_zero() && !self.state.status.stale.is_empty();
+        self.follow_hub(self.may_wait() && !(has_more || has_compared || has_news || is_back)).await
     }
 
     async fn take_cursors(&mut self) -> Result<(), Fault> {

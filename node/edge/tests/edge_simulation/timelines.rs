@@ -331,3 +331,22 @@ fn a_full_edge_fetches_no_value_again_and_still_gets_deletes() {
         simulation.world().is_edge_full = false;
     });
 }
+
+#[test]
+fn pulled_keys_are_stale_during_a_short_outage_and_fresh_as_soon_as_the_hub_answers() {
+    play(|simulation| {
+        let becomes = |simulation: &mut Simulation, is_stale: bool, seconds| {
+            simulation.world().edges[0].is_offline = is_stale;
+            (0..10 * seconds).any(|_| {
+                simulation.advance(100);
+                simulation.world().edges[0].saved.0.status.stale.contains_key("catalog") == is_stale
+            })
+        };
+        simulation.world().hub.nodes.truncate(1);
+        simulation.world().edges[1].is_offline = true;
+        // Without reports in the hub's log, nothing ends a wait early.
+        simulation.world().is_hub_old = true;
+        assert!(becomes(simulation, true, 70));
+        assert!(becomes(simulation, false, 10));
+    });
+}
