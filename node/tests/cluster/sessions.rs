@@ -334,10 +334,13 @@ async fn a_write_is_on_as_many_disks_as_it_asks_for() {
     first.client().with_acks("1").put("a", Value::json(&3).unwrap()).await.unwrap();
 }
 
+/// A frozen node must still count as reachable when a request arrives, which would otherwise be refused at once.
+const SLOW_DETECTION: &str = "session_wait: 300ms\ngossip_interval: 1s\n";
+
 #[tokio::test(flavor = "multi_thread")]
 async fn too_few_acknowledgements_fail_a_move_and_a_strict_request() {
     let site = Site::new();
-    let [first, second] = site.cluster::<2>("session_wait: 300ms\n").map(|home| home.start());
+    let [first, second] = site.cluster::<2>(SLOW_DETECTION).map(|home| home.start());
     all_connected(&[&first, &second]).await;
     first.put("old", "1").await;
     let (from, to) = ("old".to_owned(), "new".to_owned());
@@ -355,7 +358,7 @@ async fn too_few_acknowledgements_fail_a_move_and_a_strict_request() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_repeated_import_succeeds_only_with_the_acknowledgements_that_the_first_one_lacked() {
     let site = Site::new();
-    let [first, second] = site.cluster::<2>("session_wait: 300ms\n").map(|home| home.start());
+    let [first, second] = site.cluster::<2>(SLOW_DETECTION).map(|home| home.start());
     all_connected(&[&first, &second]).await;
     let patch = reqwest::Client::new().patch(format!("{}/kv/bill/_metadata", first.url()));
     let patch = patch.header("content-type", "application/json").body(r#"{"acks":"all"}"#);
