@@ -252,6 +252,7 @@ async fn a_spare_with_the_first_invitation_of_its_shop_resets_no_key() {
     spare.wait_for_value("state/a", "1").await;
     until_value(&hub.root, "state/b", Some("2")).await;
     until_event(&hub, "`kvs conflicts` at the edge lists theirs").await;
+    until_mirrored(&spare.client()).await;
     assert_eq!(conflicts(&home), ["state/a 4242 1"]);
     assert_eq!(hub.run("get state/a"), "1\n");
     assert_eq!(home.run(["history", "state/a", "--json"]).lines().count(), 2);
