@@ -24,6 +24,7 @@ pub(crate) const PULLED: &str = "catalog";
 pub(crate) const PUSHED: [&str; 2] = ["shops/1", "shops/10"];
 pub(crate) const DAY: u64 = 86_400_000;
 
+#[expect(clippy::struct_excessive_bools, reason = "they are independent faults")]
 pub(crate) struct World {
     pub(crate) random: StdRng,
     pub(crate) now: u64,

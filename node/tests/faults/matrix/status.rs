@@ -21,9 +21,11 @@ impl Trial {
     pub(super) async fn is_named(&self, words: &[&str]) -> Result<(), String> {
         let mentions = |problem: &Value| words.iter().any(|word| describe(problem).contains(word));
         let mut is_named = false;
+        // Of a victim that not even its own site reaches, others can only know that.
+        let mut is_silent = false;
         for at in self.healthy() {
             let node = &self.deployment.nodes[at];
-            let mut names_it = false;
+            let (mut names_it, mut misses_it) = (false, false);
             for problem in problems(node).await? {
                 let is_about_victim = problem["node"] == self.ids[self.victim];
                 let is_own_fault =
@@ -35,9 +37,12 @@ impl Trial {
                         describe(&problem)
                     ));
                 }
+                misses_it |= is_about_victim && problem["code"] == "peer-unreachable";
                 names_it |= is_about_victim && mentions(&problem);
             }
-            if !names_it && self.is_at_other_site(node).await? {
+            let is_remote = self.is_at_other_site(node).await?;
+            is_silent |= misses_it && !is_remote;
+            if is_remote && !(names_it || is_silent && misses_it) {
                 return Err(format!("{} at another site does not mention {words:?}", node.name));
             }
             is_named |= names_it;
