@@ -33,7 +33,7 @@ pub use self::interface::{
     BootId, Config, DuplicateNode, Effect, Event, Incarnation, Input, Liveness, MAX_DATAGRAM,
     NodeInfo, NodeStatus,
 };
-pub use self::seeds::{Foreign, PullFailure, SeedFailure, SeedState};
+pub use self::seeds::{SeedFailure, SeedState};
 
 use self::codec::DatagramCodec;
 use self::fallback::Fallback;

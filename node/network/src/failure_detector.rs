@@ -8,6 +8,7 @@
 mod driver;
 mod metrics;
 
+use std::error::Error;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
@@ -73,7 +74,7 @@ pub struct Parts {
 }
 
 /// Why a list of nodes could not be pulled. People read it after the address.
-pub type PullError = kvs_core::failure_detector::PullFailure;
+pub type PullError = Box<dyn Error + Send + Sync>;
 
 /// Exchanges lists of nodes over the peer port.
 pub trait Pull: fmt::Debug + Send + Sync + 'static {

@@ -73,7 +73,7 @@ impl FailureDetector {
     }
 
     /// Backs off while pulls fail: a node whose datagrams arrive may still refuse connections.
-    pub(super) fn pull_failed(&mut self, from: SocketAddr, error: super::PullFailure) {
+    pub(super) fn pull_failed(&mut self, from: SocketAddr, error: String) {
         self.pulling.remove(&from);
         self.seeds.note_pull(from, Err(error));
         self.details_wait = (self.details_wait * 2).min(self.config.search_interval());

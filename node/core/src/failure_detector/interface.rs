@@ -30,10 +30,7 @@ pub enum Input {
     /// The time returned by [`next_wake`](super::FailureDetector::next_wake) has come.
     Wake,
     /// A datagram arrived and was opened.
-    Datagram {
-        from: SocketAddr,
-        payload: Bytes,
-    },
+    Datagram { from: SocketAddr, payload: Bytes },
     /// A seed was resolved, or that failed.
     Resolved {
         seed: usize,
@@ -50,13 +47,11 @@ pub enum Input {
     },
     PullFailed {
         from: SocketAddr,
-        error: super::PullFailure,
+        /// For people, without the address.
+        error: String,
     },
     /// A probe over TCP has ended.
-    Probed {
-        node: NodeId,
-        answers: bool,
-    },
+    Probed { node: NodeId, answers: bool },
     /// A peer connected to this node and introduced itself.
     Introduced(NodeInfo),
     /// Other nodes reach this one at another address from now on, with the same ports.

@@ -37,32 +37,10 @@ pub enum SeedFailure {
     #[error("its name cannot be resolved: {0}")]
     Unresolved(String),
     #[error("peer port {address}: {error}")]
-    NoAnswer { address: SocketAddr, error: PullFailure },
+    NoAnswer { address: SocketAddr, error: String },
     /// The seed answers at the address that is configured here, but not at the one that it advertises.
     #[error("it advertises {address}, so check `advertise_address` on that node: {error}")]
     WrongAddress { address: SocketAddr, error: String },
-}
-
-/// Why a peer port has not given its list of nodes.
-#[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error("{text}")]
-pub struct PullFailure {
-    /// For people, without the address.
-    pub text: String,
-    pub foreign: Option<Foreign>,
-}
-
-/// A node has answered, but belongs to another one of these.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Foreign {
-    Cluster,
-    Site,
-}
-
-impl<T: Into<String>> From<T> for PullFailure {
-    fn from(text: T) -> Self {
-        Self { text: text.into(), foreign: None }
-    }
 }
 
 impl FailureDetector {
@@ -118,7 +96,7 @@ impl FailureDetector {
             }
         };
         let error = match self.seeds.pulls.get(&seed.gossip) {
-            Some(Err(error)) => error.text.clone(),
+            Some(Err(error)) => error.clone(),
             Some(Ok(there)) if there.node != seed.node => "another node answers there".to_owned(),
             None | Some(Ok(_)) => return SeedState::Answers,
         };
@@ -130,7 +108,7 @@ impl FailureDetector {
 pub(super) struct Seeds {
     all: Vec<Seed>,
     /// For the addresses of seeds and those that they advertise: which node answered the last pull, or why none did.
-    pulls: BTreeMap<SocketAddr, Result<SwimIdentity, PullFailure>>,
+    pulls: BTreeMap<SocketAddr, Result<SwimIdentity, String>>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -161,11 +139,7 @@ impl Seeds {
         self.pulls.retain(|address, _| wanted.contains(address));
     }
 
-    pub(super) fn note_pull(
-        &mut self,
-        from: SocketAddr,
-        result: Result<SwimIdentity, PullFailure>,
-    ) {
+    pub(super) fn note_pull(&mut self, from: SocketAddr, result: Result<SwimIdentity, String>) {
         if self.with_advertised().contains(&from) {
             self.pulls.insert(from, result);
         }

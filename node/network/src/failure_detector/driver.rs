@@ -288,9 +288,9 @@ impl Tasks {
         self.spawn(async move {
             let error = match pull.pull(from, me).await {
                 Ok(nodes) => return Input::Pulled { from, nodes },
-                Err(error) => error,
+                Err(error) => error.to_string(),
             };
-            tracing::debug!(%from, %error, "the list of nodes was not pulled");
+            tracing::debug!(%from, error, "the list of nodes was not pulled");
             Input::PullFailed { from, error }
         });
     }

@@ -153,7 +153,7 @@ async fn request(client: &PeerClient, seed: &Seed) -> Result<ClusterFile, Vec<Se
         };
         match requested.await {
             Ok(file) => return Ok(file),
-            Err(error) => failures.push(SeedFailure::NoAnswer { address, error: error.into() }),
+            Err(error) => failures.push(SeedFailure::NoAnswer { address, error }),
         }
     }
     Err(failures)

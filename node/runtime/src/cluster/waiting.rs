@@ -106,7 +106,7 @@ mod tests {
     #[test]
     fn a_seed_whose_port_may_be_of_the_wrong_kind_comes_with_the_other_form() {
         let address = "10.0.0.1:1".parse().unwrap();
-        let refused = [SeedFailure::NoAnswer { address, error: "refused".into() }];
+        let refused = [SeedFailure::NoAnswer { address, error: "refused".to_owned() }];
         for (seed, advice) in [
             ("db1:8080", ""),
             ("peer://db1:9080", ""),

@@ -179,10 +179,10 @@ impl Pull for PeerConnections {
         Box::pin(async move {
             let connected = self.client.connect(from, None).await;
             self.log_not_a_peer(from, connected.as_ref().err());
-            let me = Bytes::from(serde_json::to_vec(&me).map_err(|error| error.to_string())?);
+            let me = Bytes::from(serde_json::to_vec(&me)?);
             let nodes = async { connected?.request(PeerRoute::Members, me).await }.await;
-            let nodes = nodes.map_err(|error| crate::cluster::wrong_seeds::failure(&error))?;
-            serde_json::from_slice(&nodes).map_err(|error| error.to_string().into())
+            let nodes = nodes.map_err(|error| error.explain())?;
+            Ok(serde_json::from_slice(&nodes)?)
         })
     }
 
