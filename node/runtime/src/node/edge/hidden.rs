@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kvs_core::{Key, Prefix};
 use kvs_edge::is_within;
-use kvs_edge::message::{Entry, Follow, Request, Response};
+use kvs_edge::message::{Entry, Response};
 use kvs_storage::caller::Caller;
 
 use crate::database::ReadError;
@@ -23,13 +23,6 @@ pub(super) struct Recheck {
 }
 
 impl Recheck {
-    /// A mirror that takes a new cursor may have missed such a change.
-    pub(super) fn note_request(&mut self, request: &Request) {
-        if let Request::Changes(Follow { after: None, prefixes, .. }) = request {
-            self.prefixes.extend(prefixes.iter().cloned());
-        }
-    }
-
     pub(super) fn note(&mut self, response: &Response) {
         match response {
             Response::Changes(changes) => self.prefixes.extend(changes.metadata.iter().cloned()),

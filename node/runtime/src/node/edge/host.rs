@@ -234,7 +234,6 @@ impl Host for MirrorHost {
 
     async fn call(&mut self, request: Request) -> Result<Response, Fault> {
         self.check_disk()?;
-        self.recheck.note_request(&request);
         let response = self.hub.call(request).await?;
         self.recheck.note(&response);
         if let Response::Report(hub) = &response {
