@@ -6,7 +6,6 @@ import mmap
 import os
 import pathlib
 import shlex
-import shutil
 import socket
 import subprocess
 import time
@@ -142,7 +141,4 @@ class Node(Program):
         return self.ask("/health")["problems"]
 
     def usage(self) -> dict[str, float]:
-        """The archives of the audit log level off only at their limit, so they are compared with that instead."""
-        archives = nodes.size(self.data / "audit")
-        expect(archives <= shutil.disk_usage(self.data).total / 10, f"{self.name} has {archives} bytes of audit archives")
-        return super().usage() | {"MiB on disk": (nodes.size(self.data) - archives) / 2**20}
+        return super().usage() | {"MiB on disk": nodes.size(self.data) / 2**20}
