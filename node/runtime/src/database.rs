@@ -26,7 +26,7 @@ use kvs_core::{Format, Timestamp, UnixMillis};
 use kvs_storage::clock::NodeClock;
 use kvs_storage::digest::Digest;
 use kvs_storage::local::{self, Identity, LogEpochs};
-use kvs_storage::records::MetaKeys;
+use kvs_storage::records::{KeyLists, MetaKeys};
 use kvs_storage::store::{Flush, Store};
 use kvs_storage::writer::{AtomicResult, RecentWrites, SubmitError, Write, WriteResult, Writer};
 use kvs_system::time::Clock as _;
@@ -67,6 +67,7 @@ pub struct Database {
     authenticator: Arc<Authenticator>,
     /// Which keys may have metadata.
     metadata: Arc<MetaKeys>,
+    key_lists: KeyLists,
     schemas: Arc<Schemas>,
     edges: Arc<Edges>,
     deployments: Arc<Deployments>,

@@ -3,6 +3,7 @@
 mod acl;
 mod changes;
 mod changes_cursor;
+mod changes_lists;
 mod changes_present;
 mod changes_received;
 mod changes_shared;
@@ -38,7 +39,8 @@ use kvs_core::{Absence, Body, Head, Key, Meta, RecordId, UnixMillis, Version};
 pub use crate::store::rows::decode;
 pub use acl::AclContext;
 pub use changes::{Change, KeyFilter, LocalPosition, Operation, TimePosition, TimeRange};
-pub use changes_cursor::ChangesCursor;
+pub use changes_cursor::{ChangesCursor, ResetCause};
+pub use changes_lists::KeyLists;
 pub use changes_present::Present;
 pub use changes_shared::{SharedChange, SharedProgress};
 pub use changes_since::Changes;
@@ -68,6 +70,8 @@ pub struct View<'a> {
     pub caller: &'a Caller,
     /// Which keys may have metadata.
     pub metadata: &'a MetaKeys,
+    /// What readers of changes have collected of this store.
+    pub lists: &'a KeyLists,
     /// Values that expire by then are absent.
     pub now: UnixMillis,
     /// Rows that one call may read before it returns an incomplete page.

@@ -11,8 +11,8 @@ use kvs_core::engine::Phase;
 use kvs_core::{Head, Key, NodeId, Prefix, RecordId, VersionId};
 use kvs_node::storage::caller::Caller;
 use kvs_node::storage::records::{
-    Change, Changes, ChangesCursor, Cursor as _, MetaKeys, Operation, Present, SharedChange,
-    SharedProgress, View,
+    Change, Changes, ChangesCursor, Cursor as _, KeyLists, MetaKeys, Operation, Present,
+    SharedChange, SharedProgress, View,
 };
 use rand::RngExt as _;
 
@@ -163,6 +163,7 @@ impl World {
             read: &*disk,
             caller: &caller,
             metadata: &metadata,
+            lists: &KeyLists::default(),
             now,
             scan_keys: 7,
             shown: &shown,

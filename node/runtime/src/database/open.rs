@@ -13,7 +13,7 @@ use kvs_storage::clock::NodeClock;
 use kvs_storage::digest::{self, Digest};
 use kvs_storage::local::cluster::expects_members;
 use kvs_storage::local::{self, Identity, LocalState};
-use kvs_storage::records::MetaKeys;
+use kvs_storage::records::{KeyLists, MetaKeys};
 use kvs_storage::store::{Batch, Column, Flush, OpenError, Store, StoreError};
 use kvs_storage::writer::{
     self, Applier, Durability, RecentWrites, RevisionLimits, WriterParts, WriterThread,
@@ -129,6 +129,7 @@ impl Opened {
             purge_horizon: AtomicU64::new(state.purge_horizon.bits()),
             authenticator,
             metadata,
+            key_lists: KeyLists::default(),
             schemas,
             edges,
             deployments,

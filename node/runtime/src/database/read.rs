@@ -178,8 +178,9 @@ impl Database {
         let (metadata, scan_keys) = (&*self.metadata, self.settings.limits.scan_keys);
         let (now, shown) = (self.now(), RefCell::default());
         let evicting = self.edges.evicting();
-        let evicting = evicting.as_deref();
-        let view = View { read: rows, caller, metadata, now, scan_keys, shown: &shown, evicting };
+        let (evicting, lists) = (evicting.as_deref(), &self.key_lists);
+        let view =
+            View { read: rows, caller, metadata, lists, now, scan_keys, shown: &shown, evicting };
         let found = read(&view)?;
         Ok((found, shown.into_inner()))
     }

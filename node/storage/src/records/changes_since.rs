@@ -8,24 +8,21 @@
 //! - a clock that was far ahead has reported expiries to it, or
 //! - a clock that was behind the purge horizon has given it a value that expires before that horizon.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::id::NodeTag;
-use kvs_core::{Key, Kind, Prefix, RecordId, Timestamp, UnixMillis, conflict};
+use kvs_core::{Prefix, RecordId, Timestamp, UnixMillis};
 
-use super::{Change, ChangesCursor, KeyFilter as _, Operation, Present, View, head_of};
+use super::{Change, ChangesCursor, KeyFilter as _, Operation, Present, View};
 use crate::local::LogFloor;
 use crate::store::{Column, StoreError, rows};
 
 /// How much earlier than this node a reader may have seen values expire. Clocks always differ a little.
 const EARLY_EXPIRY: Duration = Duration::from_mins(1);
-/// A scan passes this fraction of `scan_keys` in rows of other keys before it tries to read its prefixes instead, and
-/// spends as much on the attempt.
+/// A reader that comes from another node usually lacks few writes. So it passes this fraction of `scan_keys` in rows of other
+/// keys before it tries a list of its prefixes (`changes_lists.rs`).
 const DETOUR_DIVISOR: usize = 4;
-/// Reading this many bytes of a value costs about as much as reading another row.
-const BYTES_PER_ROW: usize = 4 << 10;
 
 /// Records with the timestamps of their versions, in the order of [`Column::ByTime`].
 type Writes<'a> = Box<dyn Iterator<Item = Result<(Timestamp, RecordId), StoreError>> + 'a>;
@@ -53,7 +50,7 @@ impl View<'_> {
     ) -> Result<Option<Changes>, StoreError> {
         let Some(start) = self.checked(from.clone(), present)? else { return Ok(None) };
         let (mut items, mut next) = (Vec::new(), start.clone());
-        let mut more = !self.unseen_changes(prefixes, &mut next, limit, &mut items)?;
+        let mut more = !self.unseen_changes(prefixes, &mut next, limit, present, &mut items)?;
         if !more {
             let (page, has_more) =
                 self.changes_after(prefixes, next.position, limit - items.len())?;
@@ -104,23 +101,25 @@ impl View<'_> {
         prefixes: &[Prefix],
         at: &mut ChangesCursor,
         limit: usize,
+        present: &Present,
         items: &mut Vec<Change<ChangesCursor>>,
     ) -> Result<bool, StoreError> {
         let Some(mut scan) = at.scan.clone() else { return Ok(true) };
         let seen = at.seen().unwrap_or_default();
         let mut writes = self.all_writes(scan.next);
         let mut budget = self.scan_keys;
-        // Rows of other keys that may still be passed; `None` once the prefixes were tried.
-        let mut detour = Some(self.scan_keys.div_ceil(DETOUR_DIVISOR));
+        let lacks_all = seen.complete_up_to() == Timestamp::MIN;
+        // Rows of other keys that may still be passed; `None` once a list was tried.
+        let mut detour = Some(if lacks_all { 1 } else { self.scan_keys.div_ceil(DETOUR_DIVISOR) });
         while let Some((timestamp, record)) = writes.next().transpose()? {
             if timestamp >= scan.next {
                 if items.len() >= limit || budget == 0 {
                     return Ok(false);
                 }
                 if detour.take_if(|left| *left == 0).is_some()
-                    && let Some(own) = self.writes_below(prefixes, scan.next)?
+                    && let Some(list) = self.key_list(prefixes, at.position, present.position)?
                 {
-                    writes = own;
+                    writes = Box::new(list.writes_from(scan.next));
                     continue;
                 }
             }
@@ -149,35 +148,6 @@ impl View<'_> {
             let row = index.next().transpose()?;
             Some(row.and_then(|(row_key, _)| rows::read_timed(Column::ByTime, row_key)))
         }))
-    }
-
-    /// Those of [`Self::all_writes`] that can be changes below `prefixes`, so that the content of a small prefix costs
-    /// little in a large store. `None` if the prefixes are not small.
-    fn writes_below(
-        &self,
-        prefixes: &[Prefix],
-        from: Timestamp,
-    ) -> Result<Option<Writes<'static>>, StoreError> {
-        let conflicts = Key::system(conflict::PREFIX).ok().map(Prefix::Under);
-        let mut budget = self.scan_keys.div_ceil(DETOUR_DIVISOR);
-        let mut found = BTreeSet::new();
-        for prefix in prefixes.iter().chain(&conflicts) {
-            let Prefix::Under(key) = prefix else { return Ok(None) };
-            for kind in [Kind::Value, Kind::Meta] {
-                // The row of the key itself precedes those below it.
-                let start = RecordId { kind, key: key.clone() }.encode();
-                let mut records = self.read.scan(Column::Data, &start, &prefix.range(kind).1);
-                while let Some((row_key, value)) = records.next()? {
-                    let cost = 1 + value.len() / BYTES_PER_ROW;
-                    let Some(left) = budget.checked_sub(cost) else { return Ok(None) };
-                    budget = left;
-                    let timestamp = head_of(row_key, value)?.timestamp;
-                    found.extend((timestamp >= from).then(|| rows::timed(timestamp, row_key)));
-                }
-            }
-        }
-        let writes = found.into_iter().map(|row| rows::read_timed(Column::ByTime, &row));
-        Ok(Some(Box::new(writes)))
     }
 }
 

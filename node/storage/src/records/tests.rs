@@ -1,3 +1,4 @@
+mod lists;
 mod past;
 mod permissions;
 mod since;
@@ -20,6 +21,7 @@ struct Fixture {
     applier: Applier,
     caller: Caller,
     metadata: MetaKeys,
+    lists: KeyLists,
     now: u64,
     scan_keys: usize,
     shown: RefCell<Session>,
@@ -32,7 +34,16 @@ impl Fixture {
         let applier = Applier::new(&state, RevisionLimits { count: 3, max_age: None });
         let (caller, metadata) = (Caller::without_auth(), MetaKeys::default());
         let shown = RefCell::default();
-        Self { store, applier, caller, metadata, now: 1_000, scan_keys: 10_000, shown }
+        Self {
+            store,
+            applier,
+            caller,
+            metadata,
+            lists: KeyLists::default(),
+            now: 1_000,
+            scan_keys: 10_000,
+            shown,
+        }
     }
 
     fn apply(&mut self, record: RecordId, command: Command) {
@@ -68,6 +79,7 @@ impl Fixture {
             read: &self.store,
             caller: &self.caller,
             metadata: &self.metadata,
+            lists: &self.lists,
             now: UnixMillis(self.now),
             scan_keys: self.scan_keys,
             shown: &self.shown,
