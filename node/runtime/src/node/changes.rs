@@ -1,6 +1,6 @@
 //! Where a reader of changes continues on this node.
 
-use kvs_storage::records::{ChangesCursor, Present};
+use kvs_storage::records::{ChangesCursor, Present, ResetCause};
 use kvs_storage::store::StoreError;
 
 use crate::node::Node;
@@ -25,5 +25,11 @@ impl Node {
     pub fn resume(&self, reader: ChangesCursor) -> Result<Option<ChangesCursor>, StoreError> {
         let own = self.database.own_position(reader.position)?;
         Ok(reader.resume(own, &self.present()))
+    }
+
+    /// Why a reader of changes has to start over.
+    pub fn reset_cause(&self, reader: &ChangesCursor) -> Result<ResetCause, StoreError> {
+        let is_own = self.database.own_position(reader.position)?.is_some();
+        Ok(reader.reset_cause(is_own, &self.present()))
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use kvs_core::id::NodeTag;
 use kvs_core::seen::Seen;
 use kvs_core::{NodeId, Timestamp, UnixMillis};
+use serde::Serialize;
 
 use super::changes_received::Received;
 use super::page::number;
@@ -22,6 +23,18 @@ pub struct ChangesCursor {
     pub(super) received: Arc<Received>,
     /// The reader has a value whose expiry it will not be sent, and starts over at this time.
     pub(super) valid_until: Option<UnixMillis>,
+}
+
+/// Why a reader has to start over, which decides what an absent key means to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ResetCause {
+    /// The node has all that the reader had, so absent keys were deleted.
+    Purged,
+    /// The node may lack writes that the reader had.
+    Lost,
+    /// The cursor is not from a present or former member. A new or restored store knows none, even with the same cluster file.
+    OtherStore,
 }
 
 /// How far a node has sent, in the order of time, what a reader lacks.
@@ -176,6 +189,22 @@ impl ChangesCursor {
             valid_until: self.valid_until,
             ..Self::scan(present, &seen, expired, since)
         })
+    }
+
+    /// Why this reader cannot go on. `is_own` is whether this node's log has its position.
+    pub fn reset_cause(&self, is_own: bool, present: &Present) -> ResetCause {
+        let source = self.seen.as_deref().and_then(decode_seen).map(|(node, _)| node);
+        if !is_own && present.recognizes_stores() && !source.is_some_and(|node| present.knows(node))
+        {
+            return ResetCause::OtherStore;
+        }
+        let is_of_peer =
+            present.tracks_writes() && source.is_some_and(|node| node != NodeTag::of(present.node));
+        if (is_own || is_of_peer) && self.received.are_here(present) {
+            ResetCause::Purged
+        } else {
+            ResetCause::Lost
+        }
     }
 
     /// The reader may lack deletes and expiries from this time on, apart from those that follow its position in the log.

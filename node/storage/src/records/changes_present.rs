@@ -47,6 +47,17 @@ impl Present {
         self.coverage.is_some() && self.format >= Format::Four
     }
 
+    /// Whether a cursor shows if it is from this store. Before format 3, it does not name the member that has issued it.
+    pub fn recognizes_stores(&self) -> bool {
+        self.coverage.is_none() || self.cluster().is_some()
+    }
+
+    /// Whether a node is or was a member.
+    pub(super) fn knows(&self, node: NodeTag) -> bool {
+        node == NodeTag::of(self.node)
+            || self.cluster().is_some_and(|cluster| has_tag(&cluster.known, node))
+    }
+
     /// Whether a reader can continue here with what it has seen on another node.
     ///
     /// A cursor of this node itself with an unknown position is from commits that its disk has lost. A member that was

@@ -70,6 +70,12 @@ impl Received {
         self.unconfirmed.iter().all(|(node, timestamp)| present.expects(*node, *timestamp))
     }
 
+    /// Whether the node has all of these writes. Every member has those before the purge horizon.
+    pub(super) fn are_here(&self, present: &Present) -> bool {
+        let is_here = |(node, at): &Write| *at <= present.purge_horizon || present.has(*node, *at);
+        self.last.iter().chain(&self.unconfirmed).all(is_here)
+    }
+
     pub(super) fn is_confirmed(&self) -> bool {
         self.unconfirmed.is_empty()
     }

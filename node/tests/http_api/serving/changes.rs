@@ -188,7 +188,7 @@ async fn a_stream_starts_with_a_cursor() {
         .send();
     let mut response = response.await.unwrap();
     assert_eq!(response.headers()["content-type"], "text/event-stream");
-    assert_eq!(response.headers()["cache-control"], "no-store");
+    assert_eq!(response.headers()["cache-control"], "no-store, no-transform");
     let chunk = tokio::time::timeout(DEADLINE, response.chunk()).await.unwrap().unwrap().unwrap();
     let text = String::from_utf8(chunk.to_vec()).unwrap();
     let cursor = text.strip_prefix("id: ").and_then(|text| text.strip_suffix("\n\n")).unwrap();

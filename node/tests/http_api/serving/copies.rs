@@ -75,3 +75,24 @@ async fn a_reload_lists_all_keys_and_is_applied_only_with_a_valid_cursor() {
     other.stop().await;
     served.stop().await;
 }
+
+#[tokio::test]
+async fn a_copy_learns_that_its_cursor_is_of_another_store_and_can_refuse_that() {
+    let (served, other) = (serve().await, serve().await);
+    let page = other.get("/kv/_changes?after=now").await.json();
+    let cursor = page["cursor"].as_str().unwrap();
+    for query in ["after=start".to_owned(), format!("after={cursor}")] {
+        let preferences = |store| format!("settle=10, reload={cursor}, store={store}");
+        let mut events = stream(&served, &query, &preferences("any")).await;
+        assert_eq!(events.header("preference-applied"), Some("settle=10, store=any"));
+        assert_eq!(events.next().await.unwrap().json()["cause"], "other-store");
+        for (node, status) in [(&served, 409), (&other, 200)] {
+            let request = Client::new().get(node.url(&format!("/kv/a/_changes?{query}")));
+            let request =
+                request.header("accept", "text/event-stream").header("prefer", preferences("same"));
+            assert_eq!(request.send().await.unwrap().status(), status);
+        }
+    }
+    other.stop().await;
+    served.stop().await;
+}

@@ -106,7 +106,7 @@ async fn long_poll(
 struct Format {
     values: Option<ValueFormat>,
     answer_size: usize,
-    /// Whether the client has asked for the member `whole`.
+    /// Whether the client has asked for the members `whole` and `behind`.
     settles: bool,
 }
 
@@ -119,11 +119,12 @@ impl Format {
         let (body, cut) =
             write(&batch.items, self.values, self.answer_size, ChangesCursor::to_text)?;
         let (has_more, is_whole) = (batch.more || cut.is_some(), batch.is_whole && cut.is_none());
+        let behind = if batch.next.is_ahead() { r#","behind":true"# } else { "" };
         let cursor = cut.unwrap_or(batch.next).to_text();
         let mut text = body.finish_at(has_more.then_some(&cursor), &cursor);
         if self.settles {
             text.pop();
-            text.extend_from_slice(format!(r#","whole":{is_whole}}}"#).as_bytes());
+            text.extend_from_slice(format!(r#"{behind},"whole":{is_whole}}}"#).as_bytes());
         }
         Ok(text)
     }

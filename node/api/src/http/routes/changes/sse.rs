@@ -15,17 +15,18 @@ use axum::body::Body;
 use futures_util::{TryStreamExt as _, stream};
 use http::header::{ACCEPT, CACHE_CONTROL, CONTENT_TYPE as CONTENT_TYPE_HEADER, RETRY_AFTER};
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
-use kvs_storage::records::ChangesCursor;
+use kvs_runtime::node::Node;
+use kvs_storage::records::{ChangesCursor, ResetCause};
 
 use self::feed::Feed;
 pub(crate) use self::preferences::PREFERENCE_APPLIED;
-use self::preferences::Preferences;
+use self::preferences::{Preferences, Store};
 use self::signals::Contact;
 pub(crate) use self::signals::HEARTBEAT;
 pub(crate) use self::signals::requested_heartbeat;
 use super::{After, Selection, Watcher};
 use crate::http::handler::response::with_type;
-use crate::http::{Call, HandlerResult};
+use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::Error;
 
 /// The media type of server-sent events.
@@ -56,25 +57,21 @@ pub(crate) fn open(
     if call.database().lifecycle().finishing_requests().is_cancelled() {
         return Err(Error::Stopping.into());
     }
-    let Preferences { settle, reload, is_strict } = Preferences::of(&call.headers);
-    if is_strict {
+    let preferences = Preferences::of(&call.headers);
+    let (settle, store) =
+        (preferences.settle, preferences.store.filter(|_| call.node.present().recognizes_stores()));
+    if preferences.is_strict {
         selection.check_scopes(&call.caller)?;
     }
     let lacks_content = after.as_ref().is_some_and(After::lacks_content);
-    let reloading = match reload.filter(|_| matches!(after, Some(After::Start))) {
-        Some(cursor) => call.node.resume(cursor)?,
-        None => None,
-    };
-    let position = after.map_or(Ok(None), |after| after.resume(&call.node))?;
-    let starts_over = position.is_none();
-    let mut position = position.unwrap_or_else(|| ChangesCursor::beginning(&call.node.present()));
-    if let Some(earlier) = &reloading {
-        position.keep_writes_of(earlier);
+    let Beginning { position, is_reload, reset } = Beginning::of(&call.node, after, preferences)?;
+    if store == Some(Store::Same) && reset == Some(ResetCause::OtherStore) {
+        return Err(Problem::CursorUnknown);
     }
     let watcher = Watcher::new(call, selection, position)?;
     let contact = Contact::new(call.shared.watchers.outages());
     let feed = Feed::new(watcher, contact, lacks_content, settle);
-    let chunks = signals::with_heartbeats(feed.into_stream(starts_over), heartbeat);
+    let chunks = signals::with_heartbeats(feed.into_stream(reset), heartbeat);
     let parts = chunks
         .map_ok(|parts| stream::iter(parts.into_iter().map(Ok::<_, io::Error>)))
         .try_flatten();
@@ -82,12 +79,44 @@ pub(crate) fn open(
     if let Some(seconds) = heartbeat {
         response.headers_mut().insert(HEARTBEAT, seconds.into());
     }
-    if let Some(applied) = preferences::applied(settle, reloading.is_some()) {
+    if let Some(applied) = preferences::applied(settle, is_reload, store) {
         response.headers_mut().insert(PREFERENCE_APPLIED, applied);
     }
     disable_buffering(response.headers_mut());
     response.extensions_mut().insert(Endless);
     Ok(response)
+}
+
+/// How a stream begins.
+struct Beginning {
+    position: ChangesCursor,
+    is_reload: bool,
+    reset: Option<ResetCause>,
+}
+
+impl Beginning {
+    /// `after` is `None` for a malformed cursor.
+    fn of(node: &Node, after: Option<After>, preferences: Preferences) -> Result<Self, Problem> {
+        let at = |position| Self { position, is_reload: false, reset: None };
+        let anew = |reset| Self { reset, ..at(ChangesCursor::beginning(&node.present())) };
+        Ok(match (after, preferences.reload) {
+            (None, _) => anew(Some(ResetCause::Lost)),
+            (Some(After::Now), _) => at(ChangesCursor::end(&node.present())),
+            (Some(After::Start), None) => anew(None),
+            (Some(After::Start), Some(cursor)) => match node.resume(cursor.clone())? {
+                Some(earlier) => {
+                    let mut reload = Self { is_reload: true, ..anew(None) };
+                    reload.position.keep_writes_of(&earlier);
+                    reload
+                }
+                None => anew(preferences.settle.and(Some(node.reset_cause(&cursor)?))),
+            },
+            (Some(After::Cursor(cursor)), _) => match node.resume(cursor.clone())? {
+                Some(position) => at(position),
+                None => anew(Some(node.reset_cause(&cursor)?)),
+            },
+        })
+    }
 }
 
 /// Whether the client is a browser's `EventSource`, recognized by the headers that its specification requires.
@@ -110,8 +139,8 @@ pub(crate) fn postpone(response: &mut Response<Body>) {
     disable_buffering(response.headers_mut());
 }
 
-/// Keeps proxies and caches from delaying events.
+/// Keeps proxies and caches from delaying events, as those do that compress them.
 fn disable_buffering(headers: &mut HeaderMap) {
-    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store, no-transform"));
     headers.insert(X_ACCEL_BUFFERING, HeaderValue::from_static("no"));
 }

@@ -9,7 +9,7 @@ use futures_util::{Stream, StreamExt as _, stream};
 use kvs_client::Reset;
 use kvs_core::VersionId;
 use kvs_core::fields::Field;
-use kvs_storage::records::{Change, ChangesCursor, Cursor as _};
+use kvs_storage::records::{Change, ChangesCursor, Cursor as _, ResetCause};
 use serde::Serialize;
 use tokio::time::Instant;
 
@@ -38,6 +38,8 @@ pub(super) struct Feed {
     scan: Option<Box<ChangesCursor>>,
     /// Whether the last read found all there was.
     is_idle: bool,
+    /// Whether the node lacked writes of the client at the last read.
+    is_behind: bool,
     /// When to send the cursor, if nothing else is sent.
     next_id: Instant,
 }
@@ -53,17 +55,26 @@ impl Feed {
         let settling = settle.map(|patience| Settling::new(patience, Instant::now()));
         let watcher = if settling.is_some() { watcher.settling() } else { watcher };
         let scan = lacks_content.then(|| Box::new(watcher.cursor().clone()));
-        Self { watcher, contact, conflicts, settling, scan, is_idle: false, next_id }
+        Self {
+            watcher,
+            contact,
+            conflicts,
+            settling,
+            scan,
+            is_idle: false,
+            is_behind: false,
+            next_id,
+        }
     }
 
     /// The chunks of the stream. The first has its position or a `reset`, and no changes.
     pub(super) fn into_stream(
         mut self,
-        starts_over: bool,
+        reset: Option<ResetCause>,
     ) -> impl Stream<Item = io::Result<Vec<Bytes>>> + Send + 'static {
         let mut first = Chunk::default();
-        if starts_over {
-            self.reset(&mut first);
+        if let Some(cause) = reset {
+            self.reset(cause, &mut first);
         } else {
             first.id(self.watcher.cursor());
         }
@@ -102,7 +113,9 @@ impl Feed {
             }
             match self.watcher.read(CHUNK).await? {
                 Some(batch) => self.add(batch, &mut chunk)?,
-                None => self.reset(&mut chunk),
+                None => {
+                    self.reset(self.watcher.node().reset_cause(self.watcher.cursor())?, &mut chunk)
+                }
             }
             // After a read, so that the id of an idle stream does not grow old.
             if chunk.is_empty() && self.next_id <= Instant::now() {
@@ -163,20 +176,25 @@ impl Feed {
 
     /// Adds the events after which a client can show what it has collected.
     fn mark(&mut self, position: &ChangesCursor, is_whole: bool, chunk: &mut Chunk) {
-        let mut mark = Mark::default();
+        let is_behind = position.is_ahead();
+        let mut mark = Mark { behind: is_behind.then_some(true), ..Mark::default() };
         if let Some(settling) = &mut self.settling {
             // A proof can be missing for hours, in which no application with a short timeout could start.
             if self.scan.is_some() && !is_whole {
                 settling.deduct(self.watcher.time_without_proof(), Instant::now());
             }
-            let step = Step { has_changes: !chunk.is_empty(), is_idle: self.is_idle, is_whole };
+            let has_news = std::mem::replace(&mut self.is_behind, is_behind) != is_behind;
+            let step = Step {
+                has_changes: has_news || !chunk.is_empty(),
+                is_idle: self.is_idle,
+                is_whole,
+            };
             // Copies show their content at `caught-up`, so that waits too.
             let Some(whole) = settling.settle(step, Instant::now()) else { return };
             (mark.whole, mark.now) = (Some(whole), Some(self.watcher.node().database().now().0));
         }
         if self.scan.take().is_some() {
-            let (whole, behind) = (mark.whole.filter(|whole| !whole), position.is_ahead());
-            let data = Mark { whole, behind: behind.then_some(true), ..mark }.to_json();
+            let data = Mark { whole: mark.whole.filter(|whole| !whole), ..mark }.to_json();
             chunk.event("caught-up", position, &data);
         }
         if mark.whole.is_some() {
@@ -185,16 +203,26 @@ impl Feed {
     }
 
     /// Announces that all keys follow again.
-    fn reset(&mut self, chunk: &mut Chunk) {
+    fn reset(&mut self, cause: ResetCause, chunk: &mut Chunk) {
         self.watcher.start_over();
         self.continue_scan(self.watcher.cursor().clone());
         self.is_idle = false;
         let reason = "deletes after the cursor were purged, or the store lacks writes from before it; all keys follow again";
         let position = self.watcher.cursor();
         let reset = Reset { reason: reason.to_owned(), cursor: position.to_text() };
+        let reset = ResetWithCause { reset, cause: self.settling.is_some().then_some(cause) };
         // A plain struct, whose serialization cannot fail.
         chunk.event("reset", position, &serde_json::to_string(&reset).unwrap_or_default());
     }
+}
+
+/// The data of `reset`.
+#[derive(Serialize)]
+struct ResetWithCause {
+    #[serde(flatten)]
+    reset: Reset,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cause: Option<ResetCause>,
 }
 
 /// The data of `caught-up` and `settled`.

@@ -22,6 +22,23 @@ pub(super) struct Preferences {
     pub(super) reload: Option<ChangesCursor>,
     /// Whether to refuse a stream that the caller's scopes would leave empty.
     pub(super) is_strict: bool,
+    pub(super) store: Option<Store>,
+}
+
+/// Whether a client accepts another store than that of its cursor. It may have the addresses of other nodes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Store {
+    Same,
+    Any,
+}
+
+impl Store {
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Same => "same",
+            Self::Any => "any",
+        }
+    }
 }
 
 impl Preferences {
@@ -32,13 +49,22 @@ impl Preferences {
             settle: seconds.map(|seconds| Duration::from_secs(seconds.into())),
             reload: reload.and_then(|text| ChangesCursor::from_text(text).ok()),
             is_strict: strict::is_preferred(headers),
+            store: [Store::Same, Store::Any]
+                .into_iter()
+                .find(|store| preference(headers, "store") == Some(store.name())),
         }
     }
 }
 
 /// The value of [`PREFERENCE_APPLIED`], unless none is applied.
-pub(super) fn applied(settle: Option<Duration>, is_reload: bool) -> Option<HeaderValue> {
+pub(super) fn applied(
+    settle: Option<Duration>,
+    is_reload: bool,
+    store: Option<Store>,
+) -> Option<HeaderValue> {
     let settle = settle.map(|time| format!("settle={}", time.as_secs()));
-    let names: Vec<_> = settle.into_iter().chain(is_reload.then(|| "reload".to_owned())).collect();
+    let store = store.map(|store| format!("store={}", store.name()));
+    let names: Vec<_> =
+        [settle, is_reload.then(|| "reload".to_owned()), store].into_iter().flatten().collect();
     HeaderValue::try_from(names.join(", ")).ok().filter(|value| !value.is_empty())
 }
