@@ -4,12 +4,29 @@ use std::net::SocketAddr;
 
 use kvs_core::failure_detector::{NodeInfo, SeedFailure, SeedState};
 use kvs_network::failure_detector::FailureDetector;
-use kvs_network::peer::{ErrorReply, OTHER_CLUSTER};
+use kvs_network::peer::{ErrorReply, PeerError};
 
 use super::Cluster;
 use super::replication::EngineHandle;
 
-const OTHER_SITE: &str = "it is at another site, which is reached only over links";
+const OTHER_SITE: &str = "other-site";
+
+/// A node has answered, but belongs to another one of these.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Foreign {
+    Cluster,
+    Site,
+}
+
+impl Foreign {
+    pub(super) fn of(error: &PeerError) -> Option<Self> {
+        match error {
+            PeerError::Outsider { .. } => Some(Self::Cluster),
+            PeerError::Refused(reply) if reply.code == OTHER_SITE => Some(Self::Site),
+            _ => None,
+        }
+    }
+}
 
 /// Refuses to tell a node of another site about the nodes of this one, so that their failure detectors stay apart. If they
 /// have met before a link was known, only the engine keeps the sites separate.
@@ -20,7 +37,8 @@ pub(super) fn check_caller(
 ) -> Result<(), ErrorReply> {
     let is_known = failure_detector.view().reachable().any(|known| known.info.node == caller.node);
     if is_at_other_site(caller, engine) && !is_known {
-        return Err(ErrorReply::new(409, "other-site", OTHER_SITE));
+        let text = "it is at another site, which is reached only over links";
+        return Err(ErrorReply::new(409, OTHER_SITE, text));
     }
     Ok(())
 }
@@ -39,24 +57,24 @@ impl Cluster {
         let view = self.failure_detector.view();
         let met = view.reachable().filter(|node| self.is_at_other_site(&node.info));
         let met = met.map(|node| node.info.peer).filter(|at| view.seed_addresses.contains(at));
-        self.seeds_with_error(OTHER_SITE).into_iter().chain(met).collect()
+        self.foreign_seeds(Foreign::Site).into_iter().chain(met).collect()
     }
 
     /// The peer addresses of the seeds that have another cluster file.
     pub fn seeds_of_other_clusters(&self) -> Vec<SocketAddr> {
-        self.seeds_with_error(OTHER_CLUSTER)
+        self.foreign_seeds(Foreign::Cluster)
     }
 
-    fn seeds_with_error(&self, words: &str) -> Vec<SocketAddr> {
+    fn foreign_seeds(&self, kind: Foreign) -> Vec<SocketAddr> {
         let view = self.failure_detector.view();
         let failures = view.seeds.iter().flat_map(|seed| match seed {
             SeedState::Fails(failures) => failures.as_slice(),
             _ => &[],
         });
         let addresses = failures.filter_map(|failure| match failure {
-            SeedFailure::NoAnswer { address, error } if error.contains(words) => Some(*address),
+            SeedFailure::NoAnswer { address, .. } => Some(*address),
             _ => None,
         });
-        addresses.collect()
+        addresses.filter(|at| self.connections.foreign().get(at) == Some(&kind)).collect()
     }
 }

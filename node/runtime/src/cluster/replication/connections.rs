@@ -14,6 +14,8 @@ use kvs_network::failure_detector::{FailureDetector, Pull, PullError};
 use kvs_network::peer::{PeerClient, PeerConnection, PeerError, PeerRoute};
 use tokio::time::{sleep, timeout};
 
+use crate::cluster::wrong_seeds::Foreign;
+
 /// How long a probe waits for any byte from a peer.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(6);
 /// How long it waits before it sends a request. During a transfer, it needs none.
@@ -30,6 +32,8 @@ pub struct PeerConnections {
     links: Mutex<HashMap<NodeId, PeerConnection>>,
     /// Addresses that were logged because no peer is there.
     not_peers: Mutex<HashSet<SocketAddr>>,
+    /// The addresses at which the last pull has found a node that does not belong here.
+    foreign: Mutex<HashMap<SocketAddr, Foreign>>,
     /// The nodes that did not answer their last probe, with the reason.
     failed_probes: Mutex<HashMap<NodeId, String>>,
 }
@@ -45,6 +49,7 @@ impl PeerConnections {
             shared: Mutex::default(),
             links: Mutex::default(),
             not_peers: Mutex::default(),
+            foreign: Mutex::default(),
             failed_probes: Mutex::default(),
         }
     }
@@ -123,6 +128,10 @@ impl PeerConnections {
         result.is_ok()
     }
 
+    pub(in crate::cluster) fn foreign(&self) -> MutexGuard<'_, HashMap<SocketAddr, Foreign>> {
+        self.foreign.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn failed_probes(&self) -> MutexGuard<'_, HashMap<NodeId, String>> {
         self.failed_probes.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -181,6 +190,10 @@ impl Pull for PeerConnections {
             self.log_not_a_peer(from, connected.as_ref().err());
             let me = Bytes::from(serde_json::to_vec(&me)?);
             let nodes = async { connected?.request(PeerRoute::Members, me).await }.await;
+            match nodes.as_ref().err().and_then(Foreign::of) {
+                Some(kind) => self.foreign().insert(from, kind),
+                None => self.foreign().remove(&from),
+            };
             let nodes = nodes.map_err(|error| error.explain())?;
             Ok(serde_json::from_slice(&nodes)?)
         })
