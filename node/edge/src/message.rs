@@ -311,6 +311,9 @@ pub struct Entry {
     /// Whether another user has written this pushed key at the hub, while the edge did not own it.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_foreign: bool,
+    /// Whether the hub would hide a value of this key. Without it, a key of which nothing is known may also be purged.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_hidden: bool,
 }
 
 /// Everything that is copied of a value.

@@ -197,6 +197,7 @@ impl Node {
             content,
             written: version.map(|version| UnixMillis(version.stamp)),
             is_foreign: false,
+            is_hidden: false,
         }
     }
 

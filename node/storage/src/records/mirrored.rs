@@ -115,6 +115,7 @@ pub fn entry(key: &Key, newest: Option<&Version>, now: UnixMillis) -> Result<Ent
         content,
         written: newest.map(|version| version.timestamp.millis()),
         is_foreign: false,
+        is_hidden: false,
     })
 }
 

@@ -93,3 +93,19 @@ async fn an_edge_hides_from_its_own_edges_what_its_hub_hides() {
     till.wait_for_absence(KEY).await;
     assert_eq!(reads(&till, past).await, 0);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deleted_key_loses_its_history_if_the_hub_has_hidden_it_while_the_edge_was_off() {
+    let hub = Hub::start("").await;
+    let home = hub.site.home(2, &hub.invite(SHOP));
+    let mut edge = start_edge(&home).await;
+    let past = copy(&hub, &edge, "1").await;
+    hub.root.delete(KEY).await.unwrap();
+    edge.wait_for_absence(KEY).await;
+    for (mode, expected) in [("cdwr---r---r", 5), ("cdwr--------", 0)] {
+        edge.stop().await;
+        hub.home.run(["chmod", mode, KEY]);
+        edge = start_edge(&home).await;
+        assert_eq!(reads(&edge, past).await, expected, "{mode}");
+    }
+}

@@ -149,6 +149,13 @@ impl<'a> InvitedCaller<'a> {
         let lineage = newest.as_ref().and_then(|version| version.lineage);
         let is_foreign =
             lineage.is_some_and(|it| it.author != Some(self.user)) && self.pushes(key.as_str());
-        Ok(Entry { is_foreign, ..mirrored::entry(key, newest.as_ref(), database.safe_time())? })
+        let is_hidden = newest.is_none()
+            && !self.pushes(key.as_str())
+            && !database.may_read(&self.reader(key), key, None).await?;
+        Ok(Entry {
+            is_foreign,
+            is_hidden,
+            ..mirrored::entry(key, newest.as_ref(), database.safe_time())?
+        })
     }
 }

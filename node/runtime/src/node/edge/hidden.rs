@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kvs_core::{Key, Prefix};
 use kvs_edge::is_within;
-use kvs_edge::message::{Entry, Response};
+use kvs_edge::message::{Entry, Follow, Request, Response};
 use kvs_storage::caller::Caller;
 
 use crate::database::ReadError;
@@ -18,17 +18,38 @@ const RECHECK_INTERVAL: Duration = Duration::from_mins(1);
 #[derive(Debug, Default)]
 pub(super) struct Recheck {
     prefixes: BTreeSet<String>,
+    /// The prefixes in which the mirror may have missed such a change, since it has taken a new cursor.
+    unobserved: BTreeSet<String>,
+    /// The keys that are read for that reason alone. A hub that has purged them must not cost their history at each start.
+    unsuspected: BTreeSet<String>,
     /// The earliest uptime of the next check.
     due: Duration,
 }
 
 impl Recheck {
+    pub(super) fn note_request(&mut self, request: &Request) {
+        if let Request::Changes(Follow { after: None, prefixes, .. }) = request {
+            self.unobserved.extend(prefixes.iter().cloned());
+        }
+    }
+
+    /// Whether a pulled entry withdraws the history of its key.
+    pub(super) fn hides(&self, entry: &Entry) -> bool {
+        let is_unknown = entry.content.is_none() && entry.written.is_none();
+        is_unknown && (entry.is_hidden || !self.unsuspected.contains(&entry.key))
+    }
+
     pub(super) fn note(&mut self, response: &Response) {
         match response {
             Response::Changes(changes) => self.prefixes.extend(changes.metadata.iter().cloned()),
             Response::Report(welcome) => {
                 self.prefixes
                     .extend(welcome.assignment.iter().flat_map(|new| new.grant.pull.clone()));
+            }
+            Response::Read(entries) => {
+                for entry in entries.iter().filter(|entry| entry.written.is_some()) {
+                    self.unsuspected.remove(&entry.key);
+                }
             }
             _ => {}
         }
@@ -42,16 +63,25 @@ impl Recheck {
     ) -> Result<Vec<String>, ReadError> {
         let (mut keys, caller, uptime) =
             (Vec::new(), Caller::local_admin(), node.database.uptime());
-        if self.due <= uptime {
-            let changed = std::mem::take(&mut self.prefixes);
-            for prefix in pulled.into_iter().filter(|prefix| changed.contains(prefix.as_str())) {
-                let finding =
-                    node.database.view(&caller, move |view| view.keys_with_only_a_past(&prefix));
-                keys.extend(finding.await?);
+        let changed =
+            if self.due <= uptime { std::mem::take(&mut self.prefixes) } else { BTreeSet::new() };
+        let unobserved = std::mem::take(&mut self.unobserved);
+        for prefix in pulled {
+            let has_changed = changed.contains(prefix.as_str());
+            if !has_changed && !unobserved.contains(prefix.as_str()) {
+                continue;
             }
-        }
-        if !keys.is_empty() {
-            self.due = uptime + RECHECK_INTERVAL;
+            self.unsuspected.retain(|key| !is_within(key, prefix.as_str()));
+            let found = node
+                .database
+                .view(&caller, move |view| view.keys_with_only_a_past(&prefix))
+                .await?;
+            if !has_changed {
+                self.unsuspected.extend(found.iter().cloned());
+            } else if !found.is_empty() {
+                self.due = uptime + RECHECK_INTERVAL;
+            }
+            keys.extend(found);
         }
         Ok(keys)
     }
@@ -68,6 +98,10 @@ impl Node {
         let caller = Caller::local_admin();
         let is_hidden =
             self.database.view(&caller, move |view| view.has_withdrawn_past(&key)).await?;
-        Ok(Entry { written: entry.written.filter(|_| !is_hidden), ..entry })
+        Ok(Entry {
+            written: entry.written.filter(|_| !is_hidden),
+            is_hidden: is_hidden || entry.is_hidden,
+            ..entry
+        })
     }
 }

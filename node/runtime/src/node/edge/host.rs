@@ -106,8 +106,7 @@ impl MirrorHost {
 
     /// As for versions of other nodes, the schemas and limits of the edge do not apply: the copy must equal its owner's.
     async fn prepare(&self, copy: Incoming) -> Result<Vec<Write>, Fault> {
-        let is_hidden =
-            matches!(copy, Incoming::Pulled(Entry { content: None, written: None, .. }));
+        let is_hidden = matches!(&copy, Incoming::Pulled(entry) if self.recheck.hides(entry));
         let winning = if let Incoming::Winning(hub, _) = &copy { Some(hub.clone()) } else { None };
         let (entry, expected) = match copy {
             Incoming::Losing(hub) => return self.list_loss_of_hub(hub).await,
@@ -234,6 +233,7 @@ impl Host for MirrorHost {
 
     async fn call(&mut self, request: Request) -> Result<Response, Fault> {
         self.check_disk()?;
+        self.recheck.note_request(&request);
         let response = self.hub.call(request).await?;
         self.recheck.note(&response);
         if let Response::Report(hub) = &response {
