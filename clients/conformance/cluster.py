@@ -10,9 +10,10 @@ import time
 from base64 import b64encode
 from urllib.parse import quote
 
-# Each process has a loopback address of its own, and ports that the kernel gives to no connection. So no other
+# Each process has loopback addresses of its own, and ports that the kernel gives to no connection. So no other
 # program can take the port of a server while that is down.
-HOST = f"127.{64 + (os.getpid() >> 16)}.{os.getpid() >> 8 & 255}.{os.getpid() & 255}"
+PID = os.getpid()
+HOST, SECOND_HOST = (f"127.{base + (PID >> 16)}.{PID >> 8 & 255}.{PID & 255}" for base in (64, 128))
 PORTS = itertools.count(23000)
 ENVIRONMENT = {name: text for name, text in os.environ.items() if not re.match(r"(?i)KVS|.*_proxy$", name)}
 DEADLINE = 90
@@ -70,14 +71,15 @@ class Node:
 
 
 class Cluster:
-    """Its writes return once every node has them."""
+    """Its writes return once every node has them. Clusters in the same folder have the same cluster file."""
 
     def __init__(self, folder, size, tls_context=None, **settings):
         self.folder, self.size, self.tls, self.settings, self.nodes = folder, size, tls_context, settings, []
 
     def __enter__(self):
         try:
-            kvs(self.folder, "cluster", "new", "--out", "c.kvs")
+            if not (self.folder / "c.kvs").exists():
+                kvs(self.folder, "cluster", "new", "--out", "c.kvs")
             for _ in range(self.size):
                 seeds = {
                     "seed_nodes": [f"peer://{HOST}:{node.peer_port}" for node in self.nodes],

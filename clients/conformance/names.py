@@ -5,18 +5,16 @@ import socket
 import threading
 from pathlib import Path
 
-from cluster import HOST
+from cluster import HOST, SECOND_HOST
 
 
 class NameServers:
-    """The second one resolves every name to the address of the nodes. The first one never responds."""
+    """The second one resolves every name to the given addresses. The first one never responds."""
 
-    def __init__(self, folder: Path) -> None:
-        self.file = folder / "resolv.conf"
+    def __init__(self, folder: Path, addresses: tuple[str, ...] = (HOST,)) -> None:
+        self.file, self.addresses = folder / "resolv.conf", addresses
         self.silent, self.working = (socket.socket(type=socket.SOCK_DGRAM) for _ in range(2))
-        # Like HOST, this address belongs to this process alone.
-        _, second, rest = HOST.split(".", 2)
-        self.silent.bind((f"127.{int(second) + 64}.{rest}", 53))
+        self.silent.bind((SECOND_HOST, 53))
         self.working.bind((HOST, 53))
         threading.Thread(target=self.serve, daemon=True).start()
 
@@ -33,9 +31,9 @@ class NameServers:
                 query, sender = self.working.recvfrom(512)
                 question = query[12 : query.index(0, 12) + 5]
                 is_ipv4 = question[-3] == 1
-                answer = (b"\xc0\x0c\0\1\0\1\0\0\0\5\0\4" + socket.inet_aton(HOST)) * is_ipv4
-                header = query[:2] + b"\x81\x80\0\1\0" + bytes([is_ipv4, 0, 0, 0, 0])
-                self.working.sendto(header + question + answer, sender)
+                answers = [b"\xc0\x0c\0\1\0\1\0\0\0\5\0\4" + socket.inet_aton(ip) for ip in self.addresses if is_ipv4]
+                header = query[:2] + b"\x81\x80\0\1\0" + bytes([len(answers), 0, 0, 0, 0])
+                self.working.sendto(header + question + b"".join(answers), sender)
 
     def close(self) -> None:
         self.silent.close()

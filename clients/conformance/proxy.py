@@ -42,9 +42,13 @@ class Proxy:
             self.listener.shutdown(socket.SHUT_RDWR)
         self.accepting.join()
         self.listener.close()
-        while self.connections:
+        self.disconnect()
+
+    def disconnect(self):
+        # A client may reconnect during the loop, and must keep that connection.
+        for _ in range(len(self.connections)):
             with contextlib.suppress(OSError):
-                self.connections.pop().shutdown(socket.SHUT_RDWR)
+                self.connections.pop(0).shutdown(socket.SHUT_RDWR)
 
     def freeze(self):
         self.running.clear()
