@@ -9,7 +9,8 @@ from collections.abc import Callable, Coroutine
 from time import monotonic
 from typing import Any, cast
 
-from ._io import READ_SIZE, Io, Job, Socket, T
+from ._descriptor import Socket
+from ._io import READ_SIZE, Io, Job, T
 
 # The task of the job that the running code belongs to, even if that code is in a task that the job has created.
 _job: contextvars.ContextVar[asyncio.Task[None] | None] = contextvars.ContextVar("kvs_job", default=None)
@@ -67,9 +68,6 @@ class AsyncIo(Io):
     def _other_tasks(self) -> set[asyncio.Task[None]]:
         """A callback that closes its own copy goes on."""
         return {task for task in self._tasks if task is not _job.get()}
-
-    def _new_socket(self, family: int) -> Socket:
-        return socket.socket(family, socket.SOCK_STREAM)
 
     def _new_alarm(self) -> tuple[Callable[[], object], Callable[[float], Coroutine[Any, Any, None]]]:
         loop, event = asyncio.get_running_loop(), asyncio.Event()

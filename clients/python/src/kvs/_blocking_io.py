@@ -12,8 +12,9 @@ from time import monotonic
 from typing import Any
 from weakref import WeakSet
 
+from ._descriptor import Socket
 from ._fork import guard
-from ._io import READ_SIZE, Io, Job, Socket, T, run, seconds_until
+from ._io import READ_SIZE, Io, Job, T, run, seconds_until
 from ._threads import calls, has_green_threads, start_thread
 
 
@@ -54,10 +55,6 @@ class BlockingIo(Io):
             if thread.ident != threading.get_ident() and not has_green_threads():
                 thread.join(seconds_until(deadline))
 
-    def _new_socket(self, family: int) -> Socket:
-        # A socket of gevent would belong to the thread that created it, but threads share the pool.
-        return Socket(family, socket.SOCK_STREAM)
-
     def _new_alarm(self) -> tuple[Callable[[], object], Callable[[float], Coroutine[Any, Any, None]]]:
         # Setting a `threading.Event` can deadlock in a finalizer or a signal handler.
         lock = calls().allocate_lock()
@@ -72,7 +69,7 @@ class BlockingIo(Io):
         while seconds := seconds_until(deadline):
             with self._using(sock):
                 is_ready = _poll(sock.fileno(), is_writing, seconds)
-            # This checks the socket again, since a greenlet can wake up in a forked process.
+            # This checks the socket again, since the program may have forked or closed the descriptor meanwhile.
             with self._using(sock), contextlib.suppress(BlockingIOError):
                 if is_ready:
                     return operation()

@@ -16,6 +16,7 @@ from ._errors import KvsError, log
 from ._fork import guard
 from ._io import ClosedError, Io, run
 from ._request import prefix_of
+from ._resumption import Resumption
 from ._setting import File
 from ._worker import Worker
 
@@ -38,9 +39,8 @@ class Copy(ABC):
         self.outage: KvsError | None = None
         self.remarks: dict[str, str] = {}
         self._logged_kinds: set[str] = set()
-        self._resumption: tuple[KvsError, float] | None = None
-        # Starts the reader of a forked process, until that has begun.
-        self.restart: Callable[[], None] | None = None
+        self._reconnection: tuple[KvsError, float] | None = None
+        self.resumption = Resumption()
         self._saver = Worker(lambda: self.cache and self.cache.is_due(), self._save)
         self._checker = Worker(lambda: self.cache and self.cache.needs_check() and self._is_current(), self._check)
 
@@ -123,24 +123,21 @@ class Copy(ABC):
         self._checker.after_fork()
         if self.cache:
             self.cache.after_fork()
-        if self._resumption or not self.outage:
+        if self._reconnection or not self.outage:
             self.outage = KvsError("the copy is reconnecting after a fork")
-            self._resumption = self.outage, math.inf
+            self._reconnection = self.outage, math.inf
 
     def await_resumption(self) -> None:
-        guard()
-        # A server for eventlet replaces the hub after the fork, and thereby discards the reader.
-        if restart := self.restart:
-            self.restart = None
-            restart()
-        if resumption := self._resumption:
-            reconnecting, deadline = resumption[0], min(resumption[1], monotonic() + _RESUMPTION_SECONDS)
-            self._resumption = reconnecting, deadline
+        self.resumption.note_use()
+        if reconnection := self._reconnection:
+            reconnecting, deadline = reconnection[0], min(reconnection[1], monotonic() + _RESUMPTION_SECONDS)
+            self._reconnection = reconnecting, deadline
             with suppress(ClosedError):
                 run(self.io.until(lambda: self.error() is not reconnecting, deadline))
-            self._resumption = None
+            self._reconnection = None
 
     async def _call(self, callback: Callable[[], object]) -> None:
+        self.resumption.note_callback()
         try:
             if not inspect.isawaitable(result := callback()):
                 return

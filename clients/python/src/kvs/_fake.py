@@ -36,7 +36,7 @@ class _DeferringIo(Io):
     def _refuse(self, *_: object, **__: object) -> NoReturn:
         raise RuntimeError("a fake store has no network, and never waits")
 
-    connect = send = receive = _new_socket = _new_alarm = _refuse
+    connect = send = receive = _new_alarm = _refuse
 
 
 class _Memory(_Origin):

@@ -34,6 +34,8 @@ class Followers:
         self._transport, self._running = transport, set[Follower]()
 
     async def start(self, copy: Copy) -> None:
+        copy.resumption = self._transport.resumption
+        copy.resumption.note_use()
         await copy.restore()
         follower = Follower(self._transport, copy, self._running.discard)
         with guard():
@@ -106,16 +108,15 @@ class Follower:
         self._stream = self._stream.successor(copy.io)
         if self._is_applying:
             self._start_over()
-        copy.restart = partial(copy.io.spawn, partial(self._read, copy.io, self._stream))
-        return copy.restart
+        return copy.resumption.schedule(copy.io, partial(self._read, copy.io, self._stream))
 
     async def _read(self, io: Io, stream: Stream) -> None:
         """After a fork, `io` and `stream` are no longer those of the copy."""
         with guard():
-            # `Copy.restart` may have started a second reader.
+            # `Resumption` may have started a second reader.
             if self._begun is stream or stream is not self._stream:
                 return
-            self._begun, self.copy.restart = stream, None
+            self._begun = stream
         try:
             while True:
                 await self._try_step(stream)

@@ -5,7 +5,6 @@ so `run` needs no event loop. They are no asynchronous generators, since an even
 thread would take charge of those.
 """
 
-import _socket
 import concurrent.futures
 import contextlib
 import contextvars
@@ -16,11 +15,11 @@ from collections.abc import Callable, Coroutine, Iterator
 from time import monotonic
 from typing import Any, TypeVar, cast
 
+from ._descriptor import Socket
 from ._fork import guard, register
 from ._threads import has_green_threads
 
 T = TypeVar("T")
-Socket = _socket.socket
 Job = Callable[[], Coroutine[Any, Any, None]]
 
 READ_SIZE = 65536
@@ -67,9 +66,6 @@ class Io(ABC):
         """Gives the jobs a moment to end after `cancel`. It does not insist, since a callback may hang."""
 
     @abstractmethod
-    def _new_socket(self, family: int) -> Socket: ...
-
-    @abstractmethod
     def _new_alarm(self) -> tuple[Callable[[], object], Callable[[float], Coroutine[Any, Any, None]]]:
         """A function that any thread may call once, and one that waits for that call for at most so many seconds."""
 
@@ -106,13 +102,13 @@ class Io(ABC):
             self.is_cancelled = True
             for sock, is_busy in self._is_busy.copy().items():
                 # The number of a socket must not be reused while another thread or task waits for it.
-                (_shut_down if is_busy else self.close)(sock)
+                (Socket.interrupt if is_busy else self.close)(sock)
         self.notify()
 
     def open(self, family: int) -> Socket:
         with guard():
             self.check()
-            sock = self._new_socket(family)
+            sock = Socket(family)
             self._is_busy[sock] = False
         sock.setblocking(False)
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -123,9 +119,8 @@ class Io(ABC):
         with guard():
             # A forked process may have a duplicate, which would keep the connection open.
             if self._is_busy.pop(sock, None) is not None:
-                _shut_down(sock)
-            with contextlib.suppress(OSError):
-                sock.close()
+                sock.interrupt()
+            sock.close()
 
     def is_quiet(self, sock: Socket) -> bool:
         """Whether the socket is still open at both ends, and has nothing to read."""
@@ -152,6 +147,8 @@ class Io(ABC):
                 raise ConnectionAbortedError("the connection belongs to the parent process")
             self._is_busy[sock] = True
         try:
+            if not sock.is_owned():
+                raise ConnectionAbortedError("the program has closed the descriptor of the connection")
             yield
         except OSError:
             self.check()
@@ -176,8 +173,3 @@ def run(coroutine: Coroutine[Any, Any, T]) -> T:
 def seconds_until(deadline: float) -> float:
     """The system refuses very long timeouts, so callers wait repeatedly."""
     return min(max(0, deadline - monotonic()), 3600)
-
-
-def _shut_down(sock: Socket) -> None:
-    with contextlib.suppress(OSError):
-        sock.shutdown(socket.SHUT_RDWR)

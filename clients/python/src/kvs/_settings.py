@@ -10,6 +10,7 @@ from urllib.parse import urlsplit
 
 from ._errors import KvsError
 from ._fork import guard
+from ._resumption import ResumeAfterFork
 from ._setting import File, Secret, Setting
 
 Servers = str | Sequence[str] | None
@@ -26,6 +27,8 @@ class Settings(TypedDict, total=False):
     """A PEM file with a client certificate and its key (KVS_CERT)."""
     timeout: float
     """Limits a request with all of its retries. The default is 30 seconds."""
+    resume_after_fork: ResumeAfterFork
+    """Whether the copies of a `Client` resume in every forked process (the default), or only once that uses it."""
 
 
 class Connector:

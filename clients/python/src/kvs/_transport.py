@@ -25,6 +25,7 @@ from ._fork import guard, register
 from ._io import Io
 from ._pool import Pool
 from ._request import Effect, Request, check_names
+from ._resumption import Resumption
 from ._retry import Remedy, backoff, is_misrouted, is_refusal, is_timeout, remedy_for
 from ._settings import Connector, Servers, Settings
 
@@ -44,6 +45,7 @@ class Transport:
         self._connector, self.timeout = Connector(servers, settings), settings.get("timeout", 30.0)
         self.io, self.urls = io, self._connector.urls
         self.pool, self._reloading = Pool(io, self.urls, self._connector.tls), RLock()
+        self.resumption = Resumption(settings.get("resume_after_fork"))
         # A load balancer may keep a client with one node by a cookie.
         self._cookies = httpx.Cookies()
         self.node = self._searches = 0
@@ -84,6 +86,7 @@ class Transport:
 
     async def call(self, request: Request) -> Any:
         """Repeats a request as long as that is safe and can help, and returns the JSON of the response."""
+        self.resumption.note_use()
         deadline, patience, may_be_applied = monotonic() + self.timeout, FIRST_PATIENCE, False
         refusals: set[int] = set()
         cause = KvsError("")
