@@ -20,6 +20,7 @@ from ._errors import (
     UnavailableError,
 )
 from ._fake import AsyncFakeStore, FakeStore
+from ._hook import Attempt
 from ._io import ClosedError
 from ._live import AsyncLive, Live
 from ._source import AsyncSource, Source
@@ -31,6 +32,7 @@ __all__ = [
     "AsyncFakeStore",
     "AsyncLive",
     "AsyncSource",
+    "Attempt",
     "Blob",
     "Bound",
     "Change",

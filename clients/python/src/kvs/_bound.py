@@ -39,6 +39,8 @@ class Binding(Copy):
         self.on_change: Callable[[Any], object] | None = None
         self.owner: object = None
         self.valid: Valid | None = None
+        # The values of the last callback that has begun, and of the last one that has returned.
+        self._notifying: Valid | None = None
         self._notified: Valid | None = None
         # The content of the cache file at the start, and the last valid content of the store.
         self._restored: State | None = None
@@ -153,11 +155,15 @@ class Binding(Copy):
 
     async def _notify(self) -> None:
         if (valid := self.valid) and self.on_change:
+            self._notifying = valid
             # A process that is forked during the call repeats it.
             try:
                 await self._call(partial(self.on_change, valid.value))
             finally:
                 self._notified = valid
+
+    def _has_waiting_call(self) -> bool:
+        return self.valid is not self._notifying
 
     def _state(self) -> State:
         return State(self.content.version, list(self.content.entries.values()), self.content.current_at)

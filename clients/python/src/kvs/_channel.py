@@ -3,13 +3,12 @@
 import contextlib
 import re
 import ssl
-from collections.abc import Callable, Sequence
-from time import monotonic
+from collections.abc import Callable
 from typing import Protocol
 
+from ._descriptor import Socket
 from ._fork import guard
 from ._io import READ_SIZE, Io, T
-from ._resolver import Address
 
 _CERTIFICATE_ALERT = re.compile("ALERT_.*(CERTIFICATE|UNKNOWN_CA|ACCESS_DENIED|DECRYPT_ERROR)")
 
@@ -26,24 +25,8 @@ class Channel(Protocol):
 
 
 class Tcp:
-    def __init__(self, io: Io, family: int) -> None:
-        self._io, self._socket = io, io.open(family)
-
-    @classmethod
-    async def connect(cls, io: Io, addresses: Sequence[Address], deadline: float) -> "Tcp":
-        """Tries the addresses in turn, each with its share of the time."""
-        failure = OSError("the name has no address")
-        for index, (family, address) in enumerate(addresses):
-            try:
-                with contextlib.ExitStack() as cleanup:
-                    cleanup.callback((tcp := cls(io, family)).close)
-                    share = (deadline - monotonic()) / (len(addresses) - index)
-                    await io.connect(tcp._socket, address, monotonic() + share)
-                    cleanup.pop_all()
-                    return tcp
-            except OSError as error:
-                failure = error
-        raise failure
+    def __init__(self, io: Io, sock: Socket) -> None:
+        self._io, self._socket = io, sock
 
     async def send(self, data: bytes, deadline: float) -> None:
         await self._io.send(self._socket, data, deadline)
@@ -104,6 +87,12 @@ class Tls:
     async def _flush(self, deadline: float) -> None:
         if data := self._outgoing.read():
             await self._below.send(data, deadline)
+
+
+def relaxed(context: ssl.SSLContext) -> ssl.SSLContext:
+    """Since 3.13, Python refuses authorities that other clients accept, such as that of a plain `openssl req -x509`."""
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    return context
 
 
 def _refusal(reason: str) -> str:

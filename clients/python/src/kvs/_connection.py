@@ -7,6 +7,7 @@ Here, the user of a connection owns its socket, and closes that without waiting.
 
 import contextlib
 import ssl
+import zlib
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import cast
@@ -15,11 +16,12 @@ import h11
 import httpx
 
 from . import _tunnel
-from ._channel import CertificateRefusedError, Channel, Tcp, Tls
+from ._channel import CertificateRefusedError, Channel, Tcp, Tls, relaxed
 from ._errors import KvsError, NetworkError
 from ._http import Http
 from ._io import Io
 from ._proxies import Proxies, endpoint
+from ._race import Race
 from ._resolver import Endpoint, Resolver
 
 
@@ -44,7 +46,7 @@ class Connection:
         self._io, self.network, self.url = io, network, url
         self._proxy: httpx.URL | None = None
         self._tcp: Tcp | None = None
-        self._is_forwarded = self._is_sent = False
+        self._is_forwarded = self._is_sent = self.has_intermediary = False
 
     async def request(self, request: httpx.Request, connect_by: float, deadline: float) -> httpx.Response:
         """Returns the response without its body."""
@@ -57,19 +59,27 @@ class Connection:
                 target, headers = b"http://" + request.url.netloc + target, headers + _tunnel.authorization(self._proxy)
             self._is_sent = True
             head = await self._http.request(request.method, target, headers, request.content, deadline)
-        return httpx.Response(head.status_code, headers=list(head.headers))
+        response = httpx.Response(head.status_code, headers=list(head.headers))
+        self.has_intermediary = self._is_forwarded or "via" in response.headers
+        is_compressed = response.headers.get("content-encoding", "").lower() in ("gzip", "deflate")
+        # With 32 added, zlib detects both formats.
+        self._inflater = zlib.decompressobj(32 + zlib.MAX_WBITS) if is_compressed else None
+        return response
 
     async def read(self, deadline: float) -> bytes:
-        """The next part of the body, or nothing at its end."""
+        """The next part of a stream, or nothing at its end. A proxy may have compressed it against the request."""
         with self._translating_errors():
-            return await self._http.read(deadline)
+            while (part := await self._http.read(deadline)) and self._inflater:
+                if part := self._inflater.decompress(part):
+                    break
+            return part
 
     async def complete(self, head: httpx.Response, deadline: float) -> httpx.Response:
-        """Returns the response with its body."""
+        """Returns the response with its body, which httpx decompresses."""
         parts = []
-        while part := await self.read(deadline):
-            parts.append(part)
         with self._translating_errors():
+            while part := await self._http.read(deadline):
+                parts.append(part)
             body, extensions = b"".join(parts), {"route": self._route}
             return httpx.Response(head.status_code, headers=head.headers, content=body, extensions=extensions)
 
@@ -107,7 +117,7 @@ class Connection:
     async def _connect(self, hop: Endpoint, deadline: float) -> Tcp:
         addresses = await self.network.resolver.resolve(self._io, hop, deadline, self.network.first_hops())
         try:
-            self._tcp = await Tcp.connect(self._io, addresses, deadline)
+            self._tcp = Tcp(self._io, await Race(self._io, deadline).connect(addresses))
         except ConnectionError:
             self.network.resolver.forget(hop)
             raise
@@ -117,7 +127,7 @@ class Connection:
     def _translating_errors(self) -> Iterator[None]:
         try:
             yield
-        except (OSError, ValueError, h11.ProtocolError, httpx.DecodingError) as error:
+        except (OSError, ValueError, h11.ProtocolError, httpx.DecodingError, zlib.error) as error:
             is_refused = isinstance(error, CertificateRefusedError)
             # The messages of h11 quote the bytes that it could not parse.
             reason = "the response is incomplete or invalid" if isinstance(error, h11.ProtocolError) else str(error)
@@ -135,4 +145,4 @@ class Connection:
 def _public_authorities() -> ssl.SSLContext:
     context = httpx.create_ssl_context()
     context.load_default_certs()
-    return context
+    return relaxed(context)

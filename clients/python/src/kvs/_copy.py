@@ -24,6 +24,8 @@ from ._worker import Worker
 _RESUMPTION_SECONDS = 1
 # A copy that is older, in seconds, may be the one that lags, and so repairs no cache file.
 _MAX_AGE = 3
+# A callback that takes longer is logged, once a change waits for it.
+_SLOW_CALLBACK_SECONDS = 10
 CANNOT_AWAIT = "on_change is asynchronous, but only an AsyncClient or an AsyncFakeStore awaits it"
 
 
@@ -41,6 +43,8 @@ class Copy(ABC):
         self._logged_kinds: set[str] = set()
         self._reconnection: tuple[KvsError, float] | None = None
         self.resumption = Resumption()
+        # When the running callback becomes a reason for a warning.
+        self._call_overdue_at = math.inf
         self._saver = Worker(lambda: self.cache and self.cache.is_due(), self._save)
         self._checker = Worker(lambda: self.cache and self.cache.needs_check() and self._is_current(), self._check)
 
@@ -53,6 +57,10 @@ class Copy(ABC):
 
     @abstractmethod
     def _saved_state(self) -> State: ...
+
+    @abstractmethod
+    def _has_waiting_call(self) -> bool:
+        """Whether there is a change that the running callback has not got."""
 
     def error(self) -> KvsError | None:
         return self.outage
@@ -75,6 +83,11 @@ class Copy(ABC):
         if self.is_in_use:
             self._saver.poke(self.io)
             self._checker.poke(self.io)
+        with guard():
+            if is_overdue := monotonic() > self._call_overdue_at and self._has_waiting_call():
+                self._call_overdue_at = math.inf
+        if is_overdue:
+            log.warning("on_change of %r has not returned, so later changes wait for their call", self.content.prefix)
 
     def report(self, error: KvsError, kind: str = "", unless: Callable[[], object] = lambda: False) -> None:
         """Logs the beginning of an outage, and each new `kind` of error during it."""
@@ -119,6 +132,7 @@ class Copy(ABC):
         """Prepares a copy that will resume in this process."""
         inherited, self.io = self.io, type(self.io)(self.io.context)
         inherited.is_cancelled = True
+        self._call_overdue_at = math.inf
         self._saver.after_fork()
         self._checker.after_fork()
         if self.cache:
@@ -138,6 +152,7 @@ class Copy(ABC):
 
     async def _call(self, callback: Callable[[], object]) -> None:
         self.resumption.note_callback()
+        self._call_overdue_at = monotonic() + _SLOW_CALLBACK_SECONDS
         try:
             if not inspect.isawaitable(result := callback()):
                 return
@@ -149,6 +164,8 @@ class Copy(ABC):
                 await result
         except Exception:
             log.exception("on_change has failed")
+        finally:
+            self._call_overdue_at = math.inf
 
     def _is_current(self) -> bool:
         return not self.error() and monotonic() - self.current_at() < _MAX_AGE

@@ -1,6 +1,7 @@
 """The errors of the library, and how responses become errors."""
 
 import logging
+import re
 from typing import Any
 
 import httpx
@@ -82,8 +83,17 @@ def from_response(response: httpx.Response) -> KvsError:
     try:
         error = from_problem(response.json())
     except (ValueError, LookupError, TypeError, AttributeError):
-        error = from_problem({"type": "", "status": response.status_code, "detail": repr(response.text[:200])})
+        error = from_problem({"type": "", "status": response.status_code, "detail": _describe(response)})
     if (seconds := response.headers.get("retry-after", "")).isdecimal():
         error.retry_after = int(seconds)
     error.args = (f"{error}{response.extensions.get('route', '')}",)
     return error
+
+
+def _describe(response: httpx.Response) -> str:
+    """Summarizes a response that is not from a node."""
+    if response.is_redirect and (location := response.headers.get("location")):
+        return f"a redirect to {re.sub('//[^/?#]*@', '//', location)[:200]}"
+    if "html" in response.headers.get("content-type", "").lower() or response.text.lstrip().startswith("<"):
+        return "a web page"
+    return repr(response.text[:200])

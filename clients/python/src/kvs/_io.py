@@ -102,7 +102,7 @@ class Io(ABC):
             self.is_cancelled = True
             for sock, is_busy in self._is_busy.copy().items():
                 # The number of a socket must not be reused while another thread or task waits for it.
-                (Socket.interrupt if is_busy else self.close)(sock)
+                (self.interrupt if is_busy else self.close)(sock)
         self.notify()
 
     def open(self, family: int) -> Socket:
@@ -114,12 +114,18 @@ class Io(ABC):
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         return sock
 
+    def interrupt(self, sock: Socket) -> None:
+        """Ends a connection, unless it belongs to the parent process."""
+        with guard():
+            if sock in self._is_busy:
+                sock.interrupt()
+
     def close(self, sock: Socket) -> None:
         """It never waits, so no cancellation can interrupt it."""
         with guard():
             # A forked process may have a duplicate, which would keep the connection open.
-            if self._is_busy.pop(sock, None) is not None:
-                sock.interrupt()
+            self.interrupt(sock)
+            self._is_busy.pop(sock, None)
             sock.close()
 
     def is_quiet(self, sock: Socket) -> bool:

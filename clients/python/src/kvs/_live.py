@@ -99,6 +99,9 @@ class NamedCopy(Copy):
                     self.content.earlier, self._notified_names = None, set()
         _pin.reset(token)
 
+    def _has_waiting_call(self) -> bool:
+        return bool(self.content.changed - {OWN})
+
     def _saved_version(self) -> int:
         return self.content.version if self.content.is_loaded else 0
 

@@ -8,8 +8,10 @@ from collections.abc import Sequence
 from typing import TypedDict
 from urllib.parse import urlsplit
 
+from ._channel import relaxed
 from ._errors import KvsError
 from ._fork import guard
+from ._hook import RequestHook
 from ._resumption import ResumeAfterFork
 from ._setting import File, Secret, Setting
 
@@ -27,6 +29,8 @@ class Settings(TypedDict, total=False):
     """A PEM file with a client certificate and its key (KVS_CERT)."""
     timeout: float
     """Limits a request with all of its retries. The default is 30 seconds."""
+    request_hook: RequestHook
+    """Returns a context manager that surrounds one HTTP request, for example a span of a trace."""
     resume_after_fork: ResumeAfterFork
     """Whether the copies of a `Client` resume in every forked process (the default), or only once that uses it."""
 
@@ -92,7 +96,7 @@ class Connector:
         context = self._ca.value or self.tls
         # Loading the authorities of the system takes long, and plain HTTP needs none.
         if not context and (self._cert.file or any(url.startswith("https:") for url in self.urls)):
-            context = ssl.create_default_context()
+            context = relaxed(ssl.create_default_context())
         if context and self._cert.file:
             # Other threads may be opening connections with this context.
             with guard():
@@ -139,7 +143,7 @@ def _parse_token(text: str, _: File | None) -> str:
 def _parse_authorities(text: str, file: File | None) -> ssl.SSLContext:
     try:
         # Without any text, the context would trust the authorities of the system.
-        return ssl.create_default_context(cafile=file, cadata=None if file else text or "none")
+        return relaxed(ssl.create_default_context(cafile=file, cadata=None if file else text or "none"))
     except (OSError, TypeError) as error:
         raise ValueError(f"has no certificate in PEM, or a damaged one: {error}") from error
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from time import monotonic
 from typing import Literal
 
@@ -134,10 +135,9 @@ class Stream:
     async def _open(self) -> None:
         transport, deadline = self._transport, monotonic() + _MAX_SILENCE
         session = await transport.session_for(self._node, deadline) if self._needs_session else []
-        request = transport.build(self._node, self._request(), session)
         connection = self._connection = Connection(self._io, transport.pool.network, transport.url(self._node))
-        response = await connection.request(request, deadline, deadline)
-        transport.keep_cookies(request, response)
+        sender = partial(connection.request, connect_by=deadline, deadline=deadline)
+        response = await transport.send(connection.url, self._request(), session, sender)
         if not response.headers.get("content-type", "").startswith("text/event-stream"):
             raise transport.error_for(await connection.complete(response, deadline))
         self._note(response.headers)

@@ -5,7 +5,8 @@ import itertools
 import math
 import re
 from _thread import RLock
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from time import monotonic
 from typing import Any
 
@@ -22,6 +23,7 @@ from ._errors import (
     log,
 )
 from ._fork import guard, register
+from ._hook import Attempt, observed
 from ._io import Io
 from ._pool import Pool
 from ._request import Effect, Request, check_names
@@ -38,6 +40,8 @@ _MAX_SESSION_BYTES = 6000
 _TOKEN_ADVICE = "the token in KVS_SECRET_TOKEN is never renewed, so mount the Secret at /var/run/kvs"
 _HEADERS = {"accept": "*/*", "accept-encoding": "gzip, deflate", "user-agent": f"python-httpx/{httpx.__version__}"}
 
+Sender = Callable[[httpx.Request], Awaitable[httpx.Response]]
+
 
 class Transport:
     def __init__(self, io: Io, servers: Servers, settings: Settings) -> None:
@@ -46,6 +50,7 @@ class Transport:
         self.io, self.urls = io, self._connector.urls
         self.pool, self._reloading = Pool(io, self.urls, self._connector.tls), RLock()
         self.resumption = Resumption(settings.get("resume_after_fork"))
+        self._hook = settings.get("request_hook")
         # A load balancer may keep a client with one node by a cookie.
         self._cookies = httpx.Cookies()
         self.node = self._searches = 0
@@ -150,8 +155,20 @@ class Transport:
                 raise KvsError("the node cannot merge sessions yet")
         return tokens
 
-    def build(self, node: int, request: Request, session: Sequence[str]) -> httpx.Request:
-        headers = _HEADERS | request.headers
+    async def send(self, url: str, request: Request, session: Sequence[str], sender: Sender) -> httpx.Response:
+        """Sends a request once, to the node with this base URL."""
+        with observed(self._hook, Attempt(request.method, url + request.path)) as attempt:
+            built = self._build(url, request, session, attempt.headers)
+            response = await sender(built)
+            attempt.status = response.status_code
+        if "set-cookie" in response.headers:
+            response.request = built
+            with guard():
+                self._cookies.extract_cookies(response)
+        return response
+
+    def _build(self, url: str, request: Request, session: Sequence[str], added: dict[str, str]) -> httpx.Request:
+        headers = {name.lower(): value for name, value in added.items()} | _HEADERS | request.headers
         for name, value in headers.items():
             if not re.fullmatch("[ -~]*", value):
                 raise KvsError(f"{name} must be printable ASCII, not {value!r}", "header-malformed", 400)
@@ -162,25 +179,18 @@ class Transport:
         # Another node may have what this one lacks. For a write, this would also shorten the wait for acknowledgements.
         if request.effect == Effect.READS:
             headers["prefer"] = ", ".join(filter(None, ["wait=1", headers.get("prefer")]))
-        url = self.url(node) + request.path
+        url += request.path
         built = httpx.Request(request.method, url, params=request.query or None, headers=headers, content=request.body)
         with guard():
             if self._cookies:
                 self._cookies.set_cookie_header(built)
         return built
 
-    def keep_cookies(self, request: httpx.Request, response: httpx.Response) -> None:
-        if "set-cookie" in response.headers:
-            response.request = request
-            with guard():
-                self._cookies.extract_cookies(response)
-
     async def _exchange(
         self, node: int, request: Request, session: Sequence[str], deadline: float, connect_by: float = math.inf
     ) -> httpx.Response:
-        built = self.build(node, request, session)
-        response = await self.pool.send(self.url(node), built, connect_by, deadline)
-        self.keep_cookies(built, response)
+        sender = partial(self.pool.send, url := self.url(node), connect_by=connect_by, deadline=deadline)
+        response = await self.send(url, request, session, sender)
         if lost := response.headers.get("kvs-session-lost"):
             log.warning("members were removed with writes that this client has seen: %s", lost)
         with guard():
@@ -259,7 +269,9 @@ def _decode(response: httpx.Response) -> Any:
     if response.status_code == 202:
         message = "the write was applied, but too few nodes or sites confirmed it"
         raise UnacknowledgedError(f"{message} (nodes that have it: {response.headers.get('kvs-acks')})", status=202)
-    try:
-        return None if response.status_code == 204 else _json.loads(response.content)
-    except ValueError:
-        raise from_response(response) from None
+    if response.status_code == 204:
+        return None
+    with contextlib.suppress(ValueError):
+        if isinstance(fields := _json.loads(response.content), dict):
+            return fields
+    raise from_response(response)

@@ -6,7 +6,7 @@ from collections.abc import AsyncGenerator
 from contextlib import closing, suppress
 from typing import Any
 
-from ._errors import KvsError
+from ._errors import KvsError, log
 from ._orders import Orders
 from ._request import Request, key_path, prefix_of
 from ._retry import Remedy, is_misrouted, remedy_for
@@ -17,8 +17,10 @@ from ._values import Change
 
 
 class Changes:
-    def __init__(self, stream: Stream) -> None:
+    def __init__(self, prefix: str, stream: Stream) -> None:
         self._stream, self._events = stream, deque[Event]()
+        # The failures since a node last delivered an event.
+        self._prefix, self._failures = prefix, 0
 
     @classmethod
     async def begin(cls, transport: Transport, prefix: str, after: str) -> "Changes":
@@ -26,7 +28,7 @@ class Changes:
         # "Now" is the time of this call, and not that of the first iteration.
         now = await transport.call(Request("GET", key_path(prefix, "/_changes"), {"after": "now"}))
         cursor = now["cursor"] if after in ("now", "") else after
-        return cls(Stream(transport, transport.io, prefix, cursor, Orders(keeps_all_values=False)))
+        return cls(prefix, Stream(transport, transport.io, prefix, cursor, Orders(keeps_all_values=False)))
 
     async def next(self) -> Change:
         while True:
@@ -34,7 +36,9 @@ class Changes:
                 while not self._events:
                     await self._stream.connect()
                     self._events.extend(await self._stream.receive())
-                match self._stream.decode(event := self._events.popleft()):
+                update = self._stream.decode(event := self._events.popleft())
+                self._failures = 0
+                match update:
                     case Change() as change:
                         return change
                     case CaughtUp():
@@ -44,6 +48,10 @@ class Changes:
                 self._stream.leave(error)
                 if remedy_for(error) == Remedy.GIVE_UP and not is_misrouted(error):
                     raise
+                self._failures += 1
+                # Proxies end streams routinely, so only a failed reconnection is an outage.
+                if self._failures == 2:
+                    log.warning("the watch of %r is interrupted: %s", self._prefix, error)
 
     def close(self) -> None:
         self._stream.close()
