@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
 	"time"
@@ -65,10 +66,28 @@ func readProblem(response *http.Response) error {
 	}
 	var problem Problem
 	if json.Unmarshal(body, &problem) != nil || !strings.HasPrefix(problem.Type, problemPrefix) {
-		problem = Problem{Detail: fmt.Sprintf("%.200q", body)}
+		problem = Problem{Detail: describeUnexpected(response, body)}
 	}
 	problem.Status, problem.retryAfter = response.StatusCode, seconds(response.Header.Get("Retry-After"))
 	return &problem
+}
+
+// describeUnexpected summarizes a response that is not from a node.
+func describeUnexpected(response *http.Response, body []byte) string {
+	if location := response.Header.Get("Location"); location != "" && response.StatusCode/100 == 3 {
+		target, err := url.Parse(location)
+		if err != nil {
+			return "a redirect to an invalid address"
+		}
+		target.User = nil
+		return fmt.Sprintf("a redirect to %.200q", target)
+	}
+	for _, contentType := range []string{response.Header.Get("Content-Type"), http.DetectContentType(body)} {
+		if strings.Contains(strings.ToLower(contentType), "html") {
+			return "a web page"
+		}
+	}
+	return fmt.Sprintf("%.200q", body)
 }
 
 // problemOf returns the zero Problem for an error without a response.

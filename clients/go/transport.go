@@ -226,7 +226,7 @@ func (t *transport) exchange(ctx context.Context, node int, r request, session [
 		return nil, fmt.Errorf("%w (nodes that have it: %s)", ErrUnacknowledged, response.Header.Get("Kvs-Acks"))
 	case result != nil && json.Unmarshal(body, result) != nil,
 		r.method == http.MethodDelete && len(body) > 0 && !json.Valid(body):
-		return nil, &Problem{Status: response.StatusCode, Detail: fmt.Sprintf("%.200q", body)}
+		return nil, &Problem{Status: response.StatusCode, Detail: describeUnexpected(response, body)}
 	}
 	return response, nil
 }

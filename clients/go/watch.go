@@ -1,6 +1,7 @@
 package kvs
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"net/url"
@@ -50,7 +51,7 @@ type Change struct {
 }
 
 // Watch returns the changes at and below a prefix that follow a position. It reconnects for as long as it takes, and ends
-// with an error only if the context ends or the request is refused, for example for a revoked token.
+// with an error only if the context ends or the request is refused, for example for a revoked token. It logs each outage once.
 func (c *Client) Watch(ctx context.Context, prefix, after string) (iter.Seq2[Change, error], error) {
 	// "Now" is the time of this call, and not that of the first iteration.
 	var now struct{ Cursor string }
@@ -65,10 +66,17 @@ func (c *Client) Watch(ctx context.Context, prefix, after string) (iter.Seq2[Cha
 		return nil, err
 	}
 	return func(yield func(Change, error) bool) {
+		failures := 0
 		for change, err := range stream.follow(ctx) {
 			if err != nil && remedyFor(err) == giveUp && !isMisrouted(err) {
 				yield(Change{}, err)
 				return
+			}
+			// A single failure is no outage, since proxies and restarting nodes end streams routinely.
+			if err == nil {
+				failures = 0
+			} else if failures++; failures == 2 {
+				c.transport.log.Warn("kvs: the watch of "+cmp.Or(prefix, "/")+" is interrupted", "error", err)
 			}
 			if !change.Op.isInternal() && !yield(change, nil) {
 				return
