@@ -76,7 +76,8 @@ func (b *Bound[T]) useFallback() fallback {
 	if saved.entries != nil {
 		result, err := b.converter.convert(saved.entries)
 		if err == nil {
-			b.entries, b.status.currentAt, b.converted = saved.entries, saved.currentAt, result
+			b.restore(saved)
+			b.converted = result
 			b.value.Store(result.value)
 			return fallback{isAvailable: true}
 		}
@@ -127,12 +128,16 @@ func (b *Bound[T]) currentAt() time.Time {
 func (b *Bound[T]) content() content {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
-	return content{b.valid.entries, b.currentAt()}
+	cursor := b.valid.cursor
+	if b.version == b.validVersion {
+		cursor = b.status.cursor
+	}
+	return content{b.valid.entries, b.currentAt(), cursor}
 }
 
 func (b *Bound[T]) record(_ map[string]Entry, previous status) {
 	if b.version == b.validVersion {
-		b.valid.currentAt = previous.currentAt
+		b.valid.currentAt, b.valid.cursor = previous.currentAt, previous.cursor
 	}
 	b.version++
 }
@@ -154,7 +159,7 @@ func (b *Bound[T]) convert() {
 	result, err := b.converter.convert(entries)
 	watchdog.Stop()
 	if status.isEmptied {
-		err = fmt.Errorf("%q has had no keys since a reset", b.prefix)
+		err = fmt.Errorf("%q has had no keys since a reset or a replacement of the store", b.prefix)
 	}
 	if err != nil {
 		err = fmt.Errorf("%w: %w", ErrInvalidConfig, err)
@@ -181,7 +186,7 @@ func (b *Bound[T]) accept(result conversion[T], entries map[string]Entry, status
 	}
 	b.validVersion, b.valid.currentAt, b.invalid = version, status.currentAt, nil
 	if status.isLoaded {
-		b.valid.entries = entries
+		b.valid.entries, b.valid.cursor = entries, status.cursor
 	}
 	if isNew {
 		b.converted = result
@@ -211,6 +216,6 @@ func (b *Bound[T]) report() {
 	}
 	b.mu.Unlock()
 	if isNew && b.onValue != nil && !b.isStopped() {
-		b.onValue(value)
+		b.runCallback(func() { b.onValue(value) })
 	}
 }

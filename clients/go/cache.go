@@ -12,6 +12,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -21,17 +22,24 @@ import (
 // How often a copy checks whether another process has replaced its file.
 const checkInterval = 2 * time.Second
 
+const maxCursorLength = 4096
+
+var cursorPattern = regexp.MustCompile(`^[A-Za-z0-9_-]+$`)
+
 // cache is the file of a live copy, which is the same in all client libraries.
 type cache struct {
 	Prefix    string  `json:"prefix"`
 	CurrentAt int64   `json:"current_at"`
 	Items     []Entry `json:"items"`
+	// A cursor of another type than string does not make the file unusable.
+	Cursor any `json:"cursor,omitempty"`
 }
 
 // content has the entries of a copy by their names, or nil if there are none to use or to save.
 type content struct {
 	entries   map[string]Entry
 	currentAt time.Time
+	cursor    string
 }
 
 // cacheFile saves the content of a copy. Without a path, it does nothing.
@@ -72,7 +80,7 @@ func (f *cacheFile) open(source func() content) (content, error) {
 			setEntry(entries, name, entry)
 		}
 	}
-	return content{entries, time.UnixMilli(saved.CurrentAt)}, nil
+	return content{entries, time.UnixMilli(saved.CurrentAt), saved.validCursor()}, nil
 }
 
 func (f *cacheFile) read() (cache, error) {
@@ -170,7 +178,10 @@ func (f *cacheFile) write(c content) error {
 	if c.entries == nil {
 		return nil
 	}
-	saved := cache{f.prefix, c.currentAt.UnixMilli(), slices.AppendSeq([]Entry{}, maps.Values(c.entries))}
+	saved := cache{Prefix: f.prefix, CurrentAt: c.currentAt.UnixMilli(), Items: slices.AppendSeq([]Entry{}, maps.Values(c.entries))}
+	if c.cursor != "" {
+		saved.Cursor = c.cursor
+	}
 	if own := saved.stamps(); f.written == nil || !maps.Equal(own, f.written) {
 		f.written = own
 		f.repairs.Store(0)
@@ -180,6 +191,14 @@ func (f *cacheFile) write(c content) error {
 		return err
 	}
 	return replaceFile(f.path, text.Bytes)
+}
+
+// validCursor returns "" for a cursor that could make a node or a proxy refuse the request.
+func (c cache) validCursor() string {
+	if cursor, _ := c.Cursor.(string); len(cursor) <= maxCursorLength && cursorPattern.MatchString(cursor) {
+		return cursor
+	}
+	return ""
 }
 
 func (c cache) stamps() map[string]int64 {

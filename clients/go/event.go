@@ -13,6 +13,7 @@ func (s *stream) decode(e event) (Change, error) {
 		return s.decodeChange(e.data)
 	case OpReset:
 		s.isSettled, s.orders = false, orders{}
+		s.load.noteReset(e.data)
 		return Change{Op: op}, nil
 	case opMetadata, opRights:
 		return Change{Op: op}, nil
@@ -51,7 +52,7 @@ func (s *stream) decodeSignal(op Op, data signal) Change {
 	isWhole := data.Whole == nil || *data.Whole
 	switch op {
 	case OpCaughtUp:
-		s.needsSession, s.isSettled, s.isBehind, s.isUnproven = false, isWhole, data.Behind, !isWhole
+		s.needsSession, s.isSettled, s.load.isBehind, s.isUnproven = false, isWhole, data.Behind, !isWhole
 	case opSettled:
 		if s.isSettled = isWhole; !isWhole {
 			op = opLagging

@@ -8,15 +8,6 @@ import (
 	"time"
 )
 
-const (
-	// A change of permissions causes no events for the keys that it reveals or hides.
-	reloadInterval = 10 * time.Minute
-	// A node that lacks writes of the copy cannot tell which keys are hidden.
-	reloadIntervalIfBehind = time.Minute
-	// How long a node that was cut off at the start may take to get what the cache file has.
-	catchUpTime = 20 * time.Second
-)
-
 var (
 	errLagging    = errors.New("the copy lags behind the node, or may have only a part of a batch")
 	errCatchingUp = errors.New("the node is catching up with the other members")
@@ -35,6 +26,10 @@ type follower struct {
 	// After a reset, the listed entries may be older than those of the replica, and replace them only at once.
 	isReset, isCaughtUp bool
 	reloadAt, tidiedAt  time.Time
+	// Whether changes apply on top of the cache file, since each listing so far has lacked writes of the copy.
+	isResumed bool
+	// The orders of those changes, which are set aside during a reload.
+	resumedOrders orders
 	// Whether the rights of the caller have changed since the last reload began.
 	hasNewRights bool
 	// When the content of the cache file was current, or zero without one.
@@ -68,27 +63,29 @@ func (f *follower) follow(ctx context.Context) {
 			f.logFailure("panic")
 		}
 	}()
-	f.stream.cursor, f.stream.reloadFrom = FromStart, ""
+	f.stream.cursor, f.stream.reloadFrom, f.stream.orders = FromStart, f.status.cursor, orders{}
 	f.collect(Change{Op: OpReset})
 	for ctx.Err() == nil {
 		for change, err := range f.stream.follow(ctx) {
-			f.step(change, err)
-			if f.needsReload(change) {
-				f.reload()
+			if !f.advance(change, err) {
 				break
 			}
 		}
 	}
 }
 
-func (f *follower) needsReload(change Change) bool {
-	return (change.Op == opSettled || change.Op == opLagging) &&
-		f.listed == nil && f.stream.cutOffAt.IsZero() && time.Now().After(f.reloadAt)
-}
-
-func (f *follower) reload() {
-	f.listed, f.isCaughtUp, f.hasNewRights = map[string]bool{}, false, false
-	f.stream.reloadFrom, f.stream.cursor = f.stream.cursor, FromStart
+// advance handles an event or a failure. It returns false if the stream must connect again at another position.
+func (f *follower) advance(change Change, err error) bool {
+	if f.mustResume(change) {
+		f.resume()
+		return false
+	}
+	f.step(change, err)
+	if f.needsReload(change) {
+		f.reload()
+		return false
+	}
+	return true
 }
 
 func (f *follower) step(change Change, err error) {
@@ -144,6 +141,9 @@ func (f *follower) collect(change Change) {
 		return
 	}
 	name, _ := nameBelow(f.replica.prefix, change.Key)
+	if f.isOutdated(name, change) {
+		return
+	}
 	if f.listed != nil {
 		f.listed[name] = true
 	}
@@ -170,6 +170,10 @@ func (f *follower) settle(op Op) map[string]Entry {
 	if f.listed != nil && f.isCaughtUp {
 		f.finishListing()
 	}
+	f.status.isLoaded, f.status.cursor = true, ""
+	if f.stream.settles && f.listed == nil {
+		f.status.cursor = f.stream.cursor
+	}
 	if op == opLagging || op == OpCaughtUp && f.stream.isUnproven {
 		f.status.err = errLagging
 	} else if f.status.err = nil; f.stream.cutOffAt.IsZero() {
@@ -178,75 +182,6 @@ func (f *follower) settle(op Op) map[string]Entry {
 	changes := f.pending
 	f.pending = map[string]Entry{}
 	return changes
-}
-
-// noteEmptiness precedes the publication of the pending changes.
-func (f *follower) noteEmptiness() {
-	for _, entry := range f.pending {
-		if entry.Key != "" && !entry.hasExpired(f.stream.now()) {
-			f.status.isEmptied = false
-			return
-		}
-	}
-	if f.isReset && len(f.replica.entries) > 0 {
-		f.status.isEmptied = f.status.isLoaded
-		f.replica.log.Warn("kvs: the store has none of the values that the live copy had", "prefix", f.replica.prefix)
-	}
-}
-
-// mayGoBack reports whether the listed content may be older than that of the copy, since its node is or was just cut off.
-func (f *follower) mayGoBack() bool {
-	isCutOff := !f.stream.cutOffAt.IsZero()
-	if f.status.isLoaded {
-		return isCutOff
-	}
-	isCatchingUp := f.wasCutOff && (f.contactAt.IsZero() || time.Since(f.contactAt) < catchUpTime)
-	return (isCutOff || isCatchingUp) && !f.coversCache()
-}
-
-// coversCache reports whether the listed content has each saved value or a newer one, and no key that was deleted before.
-func (f *follower) coversCache() bool {
-	for name, entry := range f.replica.entries {
-		if f.pending[name].Timestamp < entry.Timestamp {
-			return false
-		}
-	}
-	now := f.stream.now()
-	for name, entry := range f.pending {
-		_, isSaved := f.replica.entries[name]
-		isShown := entry.Key != "" && !entry.hasExpired(now) && (name != ownName || !f.replica.omitsOwnValue)
-		if isShown && !isSaved && entry.Timestamp < f.savedAt.UnixMilli() {
-			return false
-		}
-	}
-	return true
-}
-
-func (f *follower) finishListing() {
-	interval := reloadInterval
-	if f.stream.isBehind && !f.isReset {
-		interval = reloadIntervalIfBehind
-	} else {
-		f.removeUnlisted()
-	}
-	// A prefix beyond the token's scopes looks empty too, but only until the stream is strict.
-	if f.hasNewRights || !f.stream.isStrict && len(f.listed) == 0 {
-		interval = time.Second
-	}
-	f.listed, f.isReset, f.reloadAt = nil, false, time.Now().Add(interval)
-	f.stream.isStrict, f.status.isLoaded, f.status.currentAt = true, true, time.Now()
-}
-
-// removeUnlisted forgets the order of the keys too, so that a later reload can reveal them again.
-func (f *follower) removeUnlisted() {
-	for _, entries := range []map[string]Entry{f.pending, f.replica.entries} {
-		for name, entry := range entries {
-			if !f.listed[name] && entry.Key != "" {
-				f.pending[name] = Entry{}
-				f.stream.orders.forget(entry.Key)
-			}
-		}
-	}
 }
 
 func (f *follower) noteStale() {

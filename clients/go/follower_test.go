@@ -48,7 +48,7 @@ var (
 
 // changeOf returns an event whose value is its order.
 func changeOf(op Op, name string, order int) event {
-	const format = `{"op":%q,"key":"shop/%s","uuid":"%[3]d","order":"%09[3]d","data":%[3]d}`
+	const format = `{"op":%q,"key":"shop/%s","uuid":"%[3]d","order":"%09[3]d","timestamp":%[3]d,"data":%[3]d}`
 	return event{name: string(op), data: fmt.Appendf(nil, format, op, name, order)}
 }
 
@@ -56,7 +56,7 @@ func put(name string, order int) event { return changeOf(OpPut, name, order) }
 
 func (s script) feed(events ...event) {
 	s.t.Helper()
-	if _, err := s.stream.deliver(events, func(change Change, _ error) bool { s.step(change, nil); return true }); err != nil {
+	if _, err := s.stream.deliver(events, func(change Change, _ error) bool { return s.advance(change, nil) }); err != nil {
 		s.t.Fatal(err)
 	}
 }

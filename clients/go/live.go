@@ -1,6 +1,7 @@
 package kvs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +11,7 @@ import (
 )
 
 // Live is a local copy of the values below a prefix, by their names without the prefix. It is safe for concurrent use.
-// The bytes of its entries are shared, and must not be modified.
+// The bytes of its entries are shared, and must not be modified. The zero Live is an empty copy that never changes.
 type Live struct {
 	view *liveView
 	// During a callback, the former entries of the names that have changed since it began. Otherwise nil.
@@ -38,7 +39,7 @@ func startLive(ctx context.Context, source Source, prefix string, options follow
 	saved, cacheErr := r.cache.open(view.content)
 	if saved.entries != nil {
 		delete(saved.entries, ownName)
-		r.entries, r.status.currentAt = saved.entries, saved.currentAt
+		r.restore(saved)
 	}
 	if err := r.start(ctx, ctx, fallback{saved.entries != nil || view.defaults != nil, cacheErr}); err != nil {
 		return nil, err
@@ -48,16 +49,17 @@ func startLive(ctx context.Context, source Source, prefix string, options follow
 
 // Get returns the entry with a name such as "db/host". A default has no version.
 func (l *Live) Get(name string) (Entry, bool) {
-	l.view.mu.RLock()
-	defer l.view.mu.RUnlock()
+	view := l.viewOrEmpty()
+	view.mu.RLock()
+	defer view.mu.RUnlock()
 	entry, isPinned := l.pinned[name]
 	if !isPinned {
-		entry = l.view.entries[name]
+		entry = view.entries[name]
 	}
 	if entry.Key != "" && name != ownName {
 		return entry, true
 	}
-	entry, ok := l.view.defaults[name]
+	entry, ok := view.defaults[name]
 	return entry, ok
 }
 
@@ -71,14 +73,15 @@ func (l *Live) Decode(name string, target any) error {
 
 // Snapshot returns all entries at one moment.
 func (l *Live) Snapshot() map[string]Entry {
-	l.view.mu.RLock()
-	defer l.view.mu.RUnlock()
-	entries := maps.Clone(l.view.entries)
+	view := l.viewOrEmpty()
+	view.mu.RLock()
+	defer view.mu.RUnlock()
+	entries := maps.Clone(view.entries)
 	for name, entry := range l.pinned {
 		setEntry(entries, name, entry)
 	}
 	delete(entries, ownName)
-	for name, entry := range l.view.defaults {
+	for name, entry := range view.defaults {
 		if _, isStored := entries[name]; !isStored {
 			entries[name] = entry
 		}
@@ -89,16 +92,25 @@ func (l *Live) Snapshot() map[string]Entry {
 // Age returns the time since the copy was last known to be current. Up to two seconds are normal. It is the largest duration
 // while the copy has only its defaults.
 func (l *Live) Age() time.Duration {
-	l.view.mu.RLock()
-	defer l.view.mu.RUnlock()
-	return age(l.view.status.currentAt)
+	view := l.viewOrEmpty()
+	view.mu.RLock()
+	defer view.mu.RUnlock()
+	return age(view.status.currentAt)
 }
 
 // Err returns why the copy is not current, or nil.
-func (l *Live) Err() error { return l.view.err() }
+func (l *Live) Err() error { return l.viewOrEmpty().err() }
 
 // Close stops the updates, and waits until the cache file is written. It does not wait for [OnChange], which may call it.
-func (l *Live) Close() { l.view.close() }
+func (l *Live) Close() {
+	if l.view != nil {
+		l.view.close()
+	}
+}
+
+func (l *Live) viewOrEmpty() *liveView { return cmp.Or(l.view, emptyView) }
+
+var emptyView = &liveView{replica: &replica{status: status{isLoaded: true}}}
 
 // liveView is what a [Live] shares with those that its callback receives.
 type liveView struct {
@@ -151,7 +163,7 @@ func (v *liveView) report() {
 	defer v.unpin()
 	if len(names) > 0 && !v.isStopped() {
 		slices.Sort(names)
-		v.onChange(config, names)
+		v.runCallback(func() { v.onChange(config, names) })
 	}
 }
 
@@ -179,5 +191,5 @@ func (v *liveView) content() content {
 	}
 	entries := maps.Clone(v.entries)
 	delete(entries, ownName)
-	return content{entries, v.status.currentAt}
+	return content{entries, v.status.currentAt, v.status.cursor}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -211,5 +212,28 @@ func TestTextIsDecodedButStillToldFromJSON(t *testing.T) {
 	}
 	if deletion := (Entry{Key: "a"}); deletion.Plain() != nil || deletion.Decode(&text) == nil {
 		t.Error("an entry without a value was decoded")
+	}
+}
+
+func TestABlockedCallbackIsLogged(t *testing.T) {
+	node, release := newMockNode(t, put("a", 1), caughtUp), make(chan struct{})
+	defer close(release)
+	live := must(node.client.Live(background, "shop", OnChange(func(*Live, []string) { <-release })))
+	defer live.Close()
+	live.view.mu.Lock()
+	live.view.callbackPatience = 0
+	live.view.mu.Unlock()
+	node.send(put("a", 2), settled)
+	eventually(t, "a warning", func() bool { return node.log.count("callback has not returned") == 1 })
+}
+
+func TestTheZeroLiveIsAnEmptyCopy(t *testing.T) {
+	var live Live
+	defer live.Close()
+	if _, exists := live.Get("a"); exists || len(live.Snapshot()) != 0 || !errors.Is(live.Decode("a", new(int)), ErrNotFound) {
+		t.Error("it has a value")
+	}
+	if live.Err() != nil || live.Age() != math.MaxInt64 {
+		t.Error(live.Err(), live.Age())
 	}
 }

@@ -28,9 +28,11 @@ type status struct {
 	// This is zero if they have never been current.
 	currentAt time.Time
 	err       error
-	// Whether they are from the store, and not from a cache file.
+	// The position of the stream at which they were published, or "" if it is unknown.
+	cursor string
+	// Whether they follow the store, and are not just those of a cache file.
 	isLoaded bool
-	// Whether a reset has removed all that a node had delivered, and nothing has arrived since.
+	// Whether a load has removed all entries without a proof that they were deleted, and nothing has arrived since.
 	isEmptied bool
 }
 
@@ -51,6 +53,8 @@ type replica struct {
 	prefix  string
 	log     *slog.Logger
 	timeout time.Duration
+	// How long a callback may run before that is logged.
+	callbackPatience time.Duration
 	// feed publishes the changes of the store until the context ends.
 	feed  func(context.Context)
 	view  view
@@ -74,9 +78,14 @@ type replica struct {
 
 func newReplica(prefix string, log *slog.Logger, timeout time.Duration) *replica {
 	return &replica{
-		prefix: prefix, log: log, timeout: timeout,
+		prefix: prefix, log: log, timeout: timeout, callbackPatience: 10 * time.Second,
 		entries: map[string]Entry{}, started: make(chan error, 1), ended: make(chan struct{}),
 	}
+}
+
+// restore takes the content of a cache file, before the start.
+func (r *replica) restore(saved content) {
+	r.entries, r.status.currentAt, r.status.cursor = saved.entries, saved.currentAt, saved.cursor
 }
 
 // fallback says what a start can do without a node.
@@ -142,6 +151,17 @@ func (r *replica) startWithoutNode(fallback fallback, deadline error) error {
 
 func (r *replica) logFallback(cause error) {
 	r.log.Warn("kvs: starting with the cache file or the defaults", "prefix", r.prefix, "error", cause)
+}
+
+// runCallback logs a callback that blocks, since the later ones wait for it.
+func (r *replica) runCallback(callback func()) {
+	watchdog := time.AfterFunc(r.callbackPatience, func() {
+		if !r.isStopped() {
+			r.log.Warn("kvs: a callback has not returned, so later ones wait; run long work in a goroutine", "prefix", r.prefix)
+		}
+	})
+	defer watchdog.Stop()
+	callback()
 }
 
 func (r *replica) reportStart(err error) {

@@ -45,8 +45,7 @@ type stream struct {
 	settles, isSettled bool
 	// Whether the node could not prove at the last caught-up that its batches are whole.
 	isUnproven bool
-	// Whether the node lacked writes of the copy at the last caught-up.
-	isBehind bool
+	load       load
 	// The last time that a node has told, and when that arrived. Both are zero before the first.
 	nodeTime, nodeTimeAt time.Time
 }
@@ -157,8 +156,11 @@ func (s *stream) begin(header http.Header) (isReset bool) {
 		applied[strings.ToLower(strings.TrimSpace(name))] = true
 	}
 	s.settles, s.isSettled = applied["settle"], false
-	if s.cursor == FromStart && !applied["reload"] {
-		isReset, s.reloadFrom, s.orders = s.reloadFrom != "", "", orders{}
+	if s.cursor != FromStart {
+		return false
+	}
+	if s.load = (load{isReload: applied["reload"]}); !s.load.isReload {
+		isReset, s.orders = s.reloadFrom != "", orders{}
 	}
 	return isReset
 }

@@ -1,0 +1,159 @@
+package kvs
+
+import (
+	"encoding/json"
+	"time"
+)
+
+const (
+	// A change of permissions causes no events for the keys that it reveals or hides.
+	reloadInterval = 10 * time.Minute
+	// A node that lacks writes of the copy cannot tell which keys are hidden.
+	reloadIntervalIfBehind = time.Minute
+	// How long a node that was cut off at the start may take to get what the cache file has.
+	catchUpTime = 20 * time.Second
+)
+
+// load has what the nodes have reported about a listing of all keys, which may span several connections.
+type load struct {
+	// Whether the node has accepted the cursor that the copy had before.
+	isReload bool
+	resets   int
+	// Whether purged tombstones were the cause of the last reset.
+	isPurged bool
+	// Whether the node lacked writes of the copy at the end of the listing.
+	isBehind bool
+}
+
+func (l *load) noteReset(data []byte) {
+	var reset struct{ Cause string }
+	l.resets++
+	l.isPurged = json.Unmarshal(data, &reset) == nil && reset.Cause == "purged"
+}
+
+// knowsCursor reports whether the stream could also continue from the cursor that the copy had before.
+func (l load) knowsCursor() bool { return l.isReload && l.resets == 0 }
+
+// isContinuous reports whether the store has every write that the copy has, so that the keys that it does not list were deleted.
+func (f *follower) isContinuous() bool {
+	l := f.stream.load
+	return f.status.cursor != "" && !l.isBehind && (l.knowsCursor() || l.resets == 1 && l.isPurged)
+}
+
+func (f *follower) needsReload(change Change) bool {
+	return (change.Op == opSettled || change.Op == opLagging) &&
+		f.listed == nil && f.stream.cutOffAt.IsZero() && time.Now().After(f.reloadAt)
+}
+
+func (f *follower) reload() {
+	f.listed, f.isCaughtUp, f.hasNewRights = map[string]bool{}, false, false
+	f.stream.reloadFrom, f.stream.cursor = f.stream.cursor, FromStart
+	// Without the orders of deleted keys, the copy cannot merge a listing into its entries.
+	if f.isResumed {
+		f.isReset, f.resumedOrders, f.stream.orders = true, f.stream.orders, orders{}
+	}
+}
+
+// mustResume reports whether a listing has ended that would take writes of the copy back.
+func (f *follower) mustResume(change Change) bool {
+	return change.Op == OpCaughtUp && f.isReset && f.stream.load.knowsCursor() && f.stream.load.isBehind
+}
+
+// resume discards the listing, and continues from the position of the copy instead.
+func (f *follower) resume() {
+	f.pending, f.isResumed = map[string]Entry{}, true
+	f.stream.cursor, f.stream.orders = f.stream.reloadFrom, f.resumedOrders
+	f.endLoad(reloadIntervalIfBehind)
+}
+
+// isOutdated reports whether a change is older than an entry whose order is unknown, since it is from the cache file.
+func (f *follower) isOutdated(name string, change Change) bool {
+	return f.isResumed && !f.isReset && change.Timestamp < f.replica.entries[name].Timestamp
+}
+
+// noteEmptiness precedes the publication of the pending changes.
+func (f *follower) noteEmptiness() {
+	for _, entry := range f.pending {
+		if entry.Key != "" && !entry.hasExpired(f.stream.now()) {
+			f.status.isEmptied = false
+			return
+		}
+	}
+	if f.isReset && len(f.replica.entries) > 0 {
+		f.status.isEmptied = (f.status.isLoaded || f.status.cursor != "") && !f.isContinuous()
+		f.replica.log.Warn("kvs: the store has none of the values that the live copy had", "prefix", f.replica.prefix)
+	}
+}
+
+// mayGoBack reports whether the listed content may be older than that of the copy, since its node is or was just cut off.
+func (f *follower) mayGoBack() bool {
+	if f.isContinuous() && !f.listsOlderValue() {
+		return false
+	}
+	isCutOff := !f.stream.cutOffAt.IsZero()
+	if f.status.isLoaded {
+		return isCutOff
+	}
+	isCatchingUp := f.wasCutOff && (f.contactAt.IsZero() || time.Since(f.contactAt) < catchUpTime)
+	return (isCutOff || isCatchingUp) && !f.coversCache()
+}
+
+func (f *follower) listsOlderValue() bool {
+	for name, entry := range f.pending {
+		if entry.Key != "" && entry.Timestamp < f.replica.entries[name].Timestamp {
+			return true
+		}
+	}
+	return false
+}
+
+// coversCache reports whether the listed content has each saved value or a newer one, and no key that was deleted before.
+func (f *follower) coversCache() bool {
+	for name, entry := range f.replica.entries {
+		if f.pending[name].Timestamp < entry.Timestamp {
+			return false
+		}
+	}
+	now := f.stream.now()
+	for name, entry := range f.pending {
+		_, isSaved := f.replica.entries[name]
+		isShown := entry.Key != "" && !entry.hasExpired(now) && (name != ownName || !f.replica.omitsOwnValue)
+		if isShown && !isSaved && entry.Timestamp < f.savedAt.UnixMilli() {
+			return false
+		}
+	}
+	return true
+}
+
+func (f *follower) finishListing() {
+	interval := reloadInterval
+	if f.stream.load.isBehind && !f.isReset {
+		interval = reloadIntervalIfBehind
+	} else {
+		f.removeUnlisted()
+	}
+	f.isResumed, f.resumedOrders, f.status.currentAt = false, orders{}, time.Now()
+	f.endLoad(interval)
+}
+
+// endLoad schedules the next reload.
+func (f *follower) endLoad(interval time.Duration) {
+	// A prefix beyond the token's scopes looks empty too, but only until the stream is strict.
+	if f.hasNewRights || !f.stream.isStrict && len(f.listed) == 0 {
+		interval = time.Second
+	}
+	f.listed, f.isReset, f.reloadAt = nil, false, time.Now().Add(interval)
+	f.stream.isStrict, f.stream.load = true, load{}
+}
+
+// removeUnlisted forgets the order of the keys too, so that a later reload can reveal them again.
+func (f *follower) removeUnlisted() {
+	for _, entries := range []map[string]Entry{f.pending, f.replica.entries} {
+		for name, entry := range entries {
+			if !f.listed[name] && entry.Key != "" {
+				f.pending[name] = Entry{}
+				f.stream.orders.forget(entry.Key)
+			}
+		}
+	}
+}
