@@ -1,8 +1,9 @@
 """What the driver of the library for TypeScript cannot show."""
 
+import socket
 import subprocess
 
-from cluster import DEADLINE, ENVIRONMENT
+from cluster import DEADLINE, ENVIRONMENT, SECOND_HOST
 from library import CLIENTS
 
 MODIFY = """
@@ -33,6 +34,17 @@ assert.deepEqual(Object.keys((await changes.next()).value), ["op", "cursor"]);
 await changes.return();
 """
 
+SILENT_FIRST = """
+import assert from "node:assert/strict";
+import dns from "node:dns";
+import { Client } from "./typescript/dist/index.js";
+const { hostname, port } = new URL(process.env.KVS_SERVER);
+dns.lookup = (name, options, done) => done(null, ["SILENT", hostname].map((address) => ({ address, family: 4 })));
+const config = await new Client({ servers: `db.test:${port}` }).live(process.argv[1], { defaults: { a: "default" } });
+await config.close();
+assert.equal(config.get("a"), "stored");
+"""
+
 
 def run(program, cluster, key):
     environment = ENVIRONMENT | {"KVS_SERVER": cluster.nodes[0].url, "KVS_TOKEN": cluster.token}
@@ -46,3 +58,11 @@ def test_modifying_a_value_does_not_change_the_copy(cluster, key):
 
 def test_each_kind_of_entry_is_decoded_with_its_stored_digits(cluster, key):
     run(DECODE, cluster, key)
+
+
+def test_a_silent_first_address_does_not_make_a_copy_start_with_its_fallback(cluster, key):
+    cluster.put(f"{key}/a", "stored")
+    silent = (SECOND_HOST, cluster.nodes[0].port)
+    # Linux ignores further connections while the queue of a listener is full.
+    with socket.create_server(silent, backlog=0), socket.create_connection(silent):
+        run(SILENT_FIRST.replace("SILENT", SECOND_HOST), cluster, key)

@@ -2,6 +2,8 @@ import { brand } from "./brand.js";
 import type { Reply } from "./settings.js";
 
 const PREFIX = "urn:kvs:problem:";
+/** The most characters of a response that an error repeats. */
+const MAX_QUOTE = 200;
 
 /** The base of all errors of the library. */
 export class KvsError extends Error {
@@ -112,13 +114,25 @@ export function fromProblem({ type, status, detail, request_id }: Problem, retry
   return new Class(message, { code, status, requestId: request_id, retryAfter });
 }
 
-export function fromResponse({ status, headers }: Reply, body: string): KvsError {
+export function fromResponse(response: Reply, body: string): KvsError {
+  const { status, headers } = response;
   const retryAfter = Number(headers.get("retry-after")) || 0;
   try {
     return fromProblem({ ...JSON.parse(body), status }, retryAfter);
   } catch {
-    return fromProblem({ type: "", status, detail: JSON.stringify(body.slice(0, 200)) }, retryAfter);
+    return fromProblem({ type: "", status, detail: describeForeign(response, body) }, retryAfter);
   }
+}
+
+export function isWebPage({ headers }: Reply, body: string): boolean {
+  return /^text\/html/i.test(headers.get("content-type") ?? "") || /^\s*</.test(body);
+}
+
+/** Describes a response that is not from a node. */
+function describeForeign(response: Reply, body: string): string {
+  const location = response.status >= 300 && response.status < 400 && response.headers.get("location");
+  if (location) return `a redirect to ${location.replace(/\/\/[^/?#]*@/g, "//").slice(0, MAX_QUOTE)}`;
+  return isWebPage(response, body) ? "a web page" : JSON.stringify(body.slice(0, MAX_QUOTE));
 }
 
 /** `fetch` wraps the error that has the reason. */

@@ -46,6 +46,7 @@ export function platform(settings: Settings): Platform {
       return true;
     },
     send: (url, message, signal) => pool.send(url, message, signal),
+    needsProbe: (url) => pool.needsProbe(url),
     proxyFor: (url) => proxies.for(new URL(url))?.address,
     nextTurn: () => setImmediate(),
     load: async (file) => (existsSync(file) ? readFile(file, "utf8") : null),

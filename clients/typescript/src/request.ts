@@ -34,6 +34,7 @@ export interface Request {
   /** For the header Prefer (RFC 7240). */
   preferences?: string[];
   body?: Bytes;
+  isStream?: boolean;
   /** Whether a write can be repeated if its response is lost. A read has none. */
   effect?: "idempotent" | "once";
 }

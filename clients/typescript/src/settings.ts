@@ -30,6 +30,8 @@ export interface Platform extends Pick<Settings, "servers" | "token"> {
   reload?(warn: (message: string) => void): boolean;
   /** Follows no redirect. The signal also ends the body, whose reads then fail with the signal's reason. */
   send(url: string, message: Message, signal: AbortSignal): Promise<Reply>;
+  /** Whether a read has yet to show that a write can use an open connection to a server. */
+  needsProbe?(url: string): boolean;
   /** The address of the proxy for a server, without credentials. */
   proxyFor?(url: string): string | undefined;
   /** Resolves in a later turn of the event loop. */
@@ -42,6 +44,7 @@ export interface Platform extends Pick<Settings, "servers" | "token"> {
 }
 
 export interface Message {
+  kind: "read" | "write" | "stream";
   method: string;
   headers: [string, string][];
   body?: Uint8Array;

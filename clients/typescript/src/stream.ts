@@ -48,7 +48,7 @@ export class Stream {
 
   constructor(
     readonly transport: Transport,
-    prefix: string,
+    readonly prefix: string,
     public cursor: string,
     copy?: Copy,
   ) {
@@ -134,7 +134,7 @@ export class Stream {
       "last-event-id": isStart ? undefined : this.cursor,
     };
     const session = this.#needsSession ? await this.transport.sessionFor(this.#node, signal) : [];
-    const request = { path: this.#path, query, headers, preferences: this.#preferences() };
+    const request = { path: this.#path, query, headers, preferences: this.#preferences(), isStream: true };
     const response = await this.transport.open(this.#node, request, session, signal);
     if (!response.headers.get("content-type")?.startsWith("text/event-stream")) {
       throw this.transport.errorFor(response, await bodyOf(response));

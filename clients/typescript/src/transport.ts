@@ -3,6 +3,7 @@ import { batchRequest } from "./batch.js";
 import {
   fromNetwork,
   fromResponse,
+  isWebPage,
   KvsError,
   NotFoundError,
   OutcomeUnknownError,
@@ -21,7 +22,7 @@ import {
   isTimeout,
   remedyFor,
 } from "./retry.js";
-import { baseUrls, checkedToken, type Platform, type Reply, type Settings } from "./settings.js";
+import { baseUrls, checkedToken, type Message, type Platform, type Reply, type Settings } from "./settings.js";
 import { sleep, within } from "./time.js";
 import { warnerOf } from "./warnings.js";
 
@@ -154,19 +155,21 @@ export class Transport {
     const [invalid] = headers.find(([, value]) => /[^ -~]/.test(value)) ?? [];
     if (invalid) throw new KvsError(`${invalid} must be printable ASCII`, { code: "header-malformed", status: 400 });
     const query = String(new URLSearchParams(present(request.query ?? {})));
-    const message = { method: request.method ?? "GET", headers, body: request.body?.data };
+    const kind = request.effect ? "write" : request.isStream ? "stream" : "read";
+    const message: Message = { kind, method: request.method ?? "GET", headers, body: request.body?.data };
     return this.platform.send(node + request.path + (query && `?${query}`), message, signal);
   }
 
   /** A write cannot be taken back from a frozen node, and a read can tie the session to one that is cut off. */
   async #staysWith(node: string, request: Request, patience: number, signal: AbortSignal): Promise<boolean> {
     const isNew = this.#heardAt === -Infinity && this.urls.length > 1;
-    if (isNew || (request.effect && performance.now() - this.#heardAt > 1000)) {
-      await within(patience, signal, (s) => this.#exchange(node, { path: "/livez" }, [], s)).catch((error) => {
+    const probe = () =>
+      within(patience, signal, (s) => this.#exchange(node, { path: "/livez" }, [], s)).catch((error) => {
         // A proxy may refuse this route, which shows nothing.
         if (remedyFor(fromNetwork(node, error)) !== "give-up") throw error;
       });
-    }
+    if (isNew || (request.effect && performance.now() - this.#heardAt > 1000)) await probe();
+    if (request.effect && this.platform.needsProbe?.(node)) await probe();
     await this.#leaveCutOffNode(signal);
     signal.throwIfAborted();
     return node === this.node;
@@ -251,6 +254,7 @@ function decode<T>(response: Reply, body: string): T {
       status: 202,
     });
   }
+  if (body && isWebPage(response, body)) throw fromResponse(response, body);
   try {
     return parse(response.status === 204 ? "null" : body);
   } catch {

@@ -25,10 +25,18 @@ async function* read<T>(
   ending: AbortController,
   signal?: AbortSignal,
 ): AsyncGenerator<Change<T>, void> {
+  let failures = 0;
   try {
     for await (const update of stream.follow(link(ending, signal).signal)) {
-      if ("cursor" in update) yield update as Change<T>;
-      else if (update instanceof KvsError && remedyFor(update) === "give-up" && !isMisrouted(update)) throw update;
+      if (update instanceof KvsError) {
+        if (remedyFor(update) === "give-up" && !isMisrouted(update)) throw update;
+        // Proxies end streams routinely, so an outage begins only when the reconnection fails too.
+        if (++failures === 2)
+          stream.transport.warn(`the watch of "${stream.prefix}" is interrupted: ${update.message}`);
+      } else if ("cursor" in update) {
+        failures = 0;
+        yield update as Change<T>;
+      } else if (update.op === "heartbeat") failures = 0;
     }
   } catch (error) {
     if (signal?.aborted || !ending.signal.aborted) throw error;

@@ -1,54 +1,15 @@
 // The client against small servers on the loopback interface.
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import http from "node:http";
 import https from "node:https";
 import net from "node:net";
-import { tmpdir } from "node:os";
 import { test } from "node:test";
-import { setImmediate } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { Client } from "../dist/index.js";
 import { Orders } from "../dist/orders.js";
-
-const put = (key, order) =>
-  `event: put\nid: ${order}\ndata: ${JSON.stringify({ key, order: `${order}`, uuid: `${order}`, data: order })}\n\n`;
-const CAUGHT_UP = "event: caught-up\nid: 0\ndata: {}\n\n";
-const SETTLED = `event: settled\ndata: {"whole":true}\n\n`;
-
-/** Returns the address. */
-async function listen(t, server) {
-  const sockets = [];
-  await once(server.on("connection", (socket) => sockets.push(socket)).listen(0, "127.0.0.1"), "listening");
-  t.after(() => {
-    server.close();
-    for (const socket of sockets) socket.destroy();
-  });
-  return `127.0.0.1:${server.address().port}`;
-}
-
-/** A client of a server whose streams begin with the given events. Heartbeats keep the client from leaving them. */
-async function streaming(t, events) {
-  const streams = [];
-  const server = http.createServer((request, response) => {
-    if (request.headers.accept !== "text/event-stream") return response.end(`{"cursor": "0"}`);
-    response.writeHead(200, { "content-type": "text/event-stream", "preference-applied": "settle=10" }).write(events);
-    const heartbeat = setInterval(() => response.write(":\n\n"), 1000);
-    streams.push(response.on("close", () => clearInterval(heartbeat)));
-  });
-  return [new Client({ servers: await listen(t, server) }), streams];
-}
-
-async function until(condition) {
-  const deadline = performance.now() + 60_000;
-  while (!condition()) {
-    assert.ok(performance.now() < deadline, `still not ${condition}`);
-    await setImmediate();
-  }
-}
+import { CAUGHT_UP, certificate, listen, put, SETTLED, streaming, until } from "./servers.js";
 
 test("a watch closes its connection however it is left", async (t) => {
   setFlagsFromString("--expose-gc");
@@ -99,11 +60,7 @@ test("a callback gets all changes that have arrived together, so one that blocks
 });
 
 test("TLS passes through the tunnel of a proxy, which sees no token", async (t) => {
-  const folder = mkdtempSync(`${tmpdir()}/kvs-`);
-  t.after(() => rmSync(folder, { recursive: true }));
-  const command = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=db -keyout key -out cert";
-  execFileSync("openssl", `${command} -addext subjectAltName=DNS:db.test`.split(" "), { cwd: folder, stdio: "pipe" });
-  const [key, cert] = ["key", "cert"].map((name) => readFileSync(`${folder}/${name}`));
+  const { key, cert, ca } = certificate(t);
   const node = https.createServer({ key, cert }, ({ headers }, response) =>
     response.end(JSON.stringify({ data: headers })),
   );
@@ -118,7 +75,7 @@ test("TLS passes through the tunnel of a proxy, which sees no token", async (t) 
   const variables = { NODE_USE_ENV_PROXY: "1", HTTPS_PROXY: `ann:secret@${address}`, NO_PROXY: "," };
   const before = { ...process.env };
   Object.assign(process.env, variables);
-  const connect = (servers, timeoutMs) => new Client({ servers, token: "token", ca: `${folder}/cert`, timeoutMs });
+  const connect = (servers, timeoutMs) => new Client({ servers, token: "token", ca, timeoutMs });
   const [client, misnamed, refused] = [
     connect("https://db.test"),
     connect("https://other.test"),

@@ -10,6 +10,8 @@ import type { Resolver } from "./resolver.js";
 /** Opens connections, directly or through a proxy. A socket that it does not return is closed. */
 export class Connector {
   #context: SecureContext | undefined;
+  /** The last TLS session with each server, which shortens the next handshake. */
+  readonly #sessions = new Map<string, Buffer>();
 
   constructor(
     readonly certificates: SecureContextOptions,
@@ -20,11 +22,11 @@ export class Connector {
   async connect(target: Endpoint, proxy: HttpProxy | undefined, signal: AbortSignal): Promise<Socket> {
     let socket = await this.#dial(proxy ?? target, signal);
     // The certificates of the settings are meant for the nodes.
-    if (proxy?.isTls) socket = await secure(socket, proxy, undefined, signal);
+    if (proxy?.isTls) socket = await this.#secure(socket, proxy, undefined, signal);
     if (!target.isTls) return socket;
     if (proxy) await tunnel(socket, target, proxy, signal);
     this.#context ??= tls.createSecureContext(this.certificates);
-    return secure(socket, target, this.#context, signal);
+    return this.#secure(socket, target, this.#context, signal);
   }
 
   async #dial({ host, port }: Endpoint, signal: AbortSignal): Promise<Socket> {
@@ -40,17 +42,22 @@ export class Connector {
       throw error;
     }
   }
-}
 
-async function secure(
-  plain: Socket,
-  { host }: Endpoint,
-  secureContext: SecureContext | undefined,
-  signal: AbortSignal,
-): Promise<Socket> {
-  const socket = tls.connect({ socket: plain, host, servername: net.isIP(host) ? undefined : host, secureContext });
-  await within(FIRST_PATIENCE, signal, (s) => finish(socket, "secureConnect", s));
-  return socket;
+  async #secure(
+    plain: Socket,
+    endpoint: Endpoint,
+    secureContext: SecureContext | undefined,
+    signal: AbortSignal,
+  ): Promise<Socket> {
+    const { host, port } = endpoint;
+    // A resumed session is not verified again, so that of a proxy must not pass for that of a node.
+    const name = `${secureContext ? "node" : "proxy"} ${host} ${port}`;
+    const [servername, session] = [net.isIP(host) ? undefined : host, this.#sessions.get(name)];
+    const socket = tls.connect({ socket: plain, host, servername, secureContext, session });
+    socket.on("session", (next) => this.#sessions.set(name, next)).on("error", () => this.#sessions.delete(name));
+    await within(FIRST_PATIENCE, signal, (s) => finish(socket, "secureConnect", s));
+    return socket;
+  }
 }
 
 /** Only the signal limits this step, since the proxy may need a slow lookup of its own. */

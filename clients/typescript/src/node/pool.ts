@@ -1,5 +1,5 @@
 // The global `fetch` has no options for TLS, and does not reveal whether a failed request was sent.
-import http, { type IncomingMessage } from "node:http";
+import http, { type ClientRequest, type IncomingMessage } from "node:http";
 import https from "node:https";
 import type { Duplex } from "node:stream";
 import type { SecureContextOptions } from "node:tls";
@@ -7,6 +7,7 @@ import { unsent } from "../retry.js";
 import type { Message, Reply } from "../settings.js";
 import { Connector } from "./connector.js";
 import { endpointOf, type Proxies } from "./proxies.js";
+import { toReply } from "./reply.js";
 import type { Resolver } from "./resolver.js";
 
 /** Servers commonly close an idle connection after five seconds, and a write that meets this has an unknown outcome. */
@@ -16,10 +17,19 @@ const CERTIFICATE_ALERT = /alert ((\w+ )?certificate( \w+)?|unknown ca|decrypt e
 
 /** An agent passes the options of a request to `createConnection`. */
 type Options = http.RequestOptions & { connect(): Promise<Duplex> };
+type Agents = Record<"plain" | "tls", http.Agent>;
 
 /** Sends requests over connections with one set of certificates. Idle connections do not keep Node.js running. */
 export class Pool {
-  readonly #agents = { plain: newAgent(http.Agent), tls: newAgent(https.Agent) };
+  readonly #pooled = newAgents({ keepAlive: true, timeout: IDLE_TIMEOUT });
+  readonly #singleUse = newAgents({ keepAlive: false });
+  /**
+   * The origins that have shown that they keep a connection open, or announce its end. Others, such as tinyproxy, may close
+   * it just as the next request is sent, which leaves the outcome of a write unknown.
+   */
+  readonly #reliable = new Set<string>();
+  /** This ends with a response that is too large to decompress, so that the next attempt gets it uncompressed. */
+  #asksForGzip = true;
   readonly #connector: Connector;
   readonly #proxies: Proxies;
 
@@ -28,46 +38,80 @@ export class Pool {
     this.#proxies = proxies;
   }
 
-  async send(address: string, message: Message, signal: AbortSignal): Promise<Reply> {
-    signal.throwIfAborted();
-    const url = new URL(address);
-    const request = (url.protocol === "https:" ? https : http).request(this.#options(url, message, signal));
-    const abort = () => request.destroy();
-    signal.addEventListener("abort", abort);
-    const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      request.on("error", (error) => reject(signal.aborted ? signal.reason : explained(error)));
-      request.once("close", () => {
-        signal.removeEventListener("abort", abort);
-        reject(new Error("the connection was closed without a response"));
-      });
-      request.once("response", resolve).end(message.body);
-    });
-    return toReply(response, signal);
+  needsProbe(address: string): boolean {
+    return !this.#reliable.has(new URL(address).origin);
   }
 
-  #options(url: URL, { method, headers }: Message, signal: AbortSignal): Options {
+  async send(address: string, message: Message, signal: AbortSignal): Promise<Reply> {
+    const url = new URL(address);
+    const mayReuse = message.kind !== "write" || this.#reliable.has(url.origin);
+    const response = await (mayReuse ? this.#sendPooled(url, message, signal) : this.#sendAlone(url, message, signal));
+    return toReply(response, signal, () => {
+      this.#asksForGzip = false;
+    });
+  }
+
+  async #sendPooled(url: URL, message: Message, signal: AbortSignal): Promise<IncomingMessage> {
+    const request = this.#request(url, message, this.#pooled, signal);
+    try {
+      const response = await responseTo(request, signal);
+      // Tinyproxy announces the end only on its own error pages.
+      const announcesEnd = response.statusCode === 200 && response.headers.connection === "close";
+      if (request.reusedSocket || announcesEnd) this.#reliable.add(url.origin);
+      return response;
+    } catch (error) {
+      if (!request.reusedSocket || signal.aborted) throw error;
+      this.#reliable.delete(url.origin);
+      if (message.kind === "write") throw error;
+      return this.#sendAlone(url, message, signal);
+    }
+  }
+
+  #sendAlone(url: URL, message: Message, signal: AbortSignal): Promise<IncomingMessage> {
+    return responseTo(this.#request(url, message, this.#singleUse, signal), signal);
+  }
+
+  #request(url: URL, { method, headers, body, kind }: Message, agents: Agents, signal: AbortSignal): ClientRequest {
+    signal.throwIfAborted();
     const [target, proxy] = [endpointOf(url), this.#proxies.for(url)];
     const relay = target.isTls ? undefined : proxy;
-    return {
+    // A proxy that compresses a stream may hold its events back, and a write cannot be repeated if its response is too large.
+    const coding = kind === "read" && this.#asksForGzip ? "gzip" : "identity";
+    const defaults = { host: url.host, "user-agent": "kalzu-kvs", accept: "*/*", "accept-encoding": coding };
+    const options: Options = {
       method,
       host: target.host,
       port: target.port,
       path: (relay ? url.origin : "") + url.pathname + url.search,
-      headers: { host: url.host, "user-agent": "kalzu-kvs", ...Object.fromEntries(headers), ...relay?.headers },
-      agent: target.isTls ? this.#agents.tls : this.#agents.plain,
+      headers: { ...defaults, ...Object.fromEntries(headers), ...relay?.headers },
+      agent: target.isTls ? agents.tls : agents.plain,
       connect: () => this.#connector.connect(target, proxy, signal),
     };
+    return (target.isTls ? https : http).request(options).end(body);
   }
 }
 
-function newAgent(Agent: typeof http.Agent): http.Agent {
+function responseTo(request: ClientRequest, signal: AbortSignal): Promise<IncomingMessage> {
+  const abort = () => request.destroy();
+  signal.addEventListener("abort", abort);
+  return new Promise((resolve, reject) => {
+    request.on("error", (error) => reject(signal.aborted ? signal.reason : explained(error)));
+    request.once("response", resolve).once("close", () => {
+      signal.removeEventListener("abort", abort);
+      reject(new Error("the connection was closed without a response"));
+    });
+  });
+}
+
+function newAgents(options: http.AgentOptions): Agents {
   const createConnection = ({ connect }: Options, done: (error: unknown, socket?: Duplex) => void) => {
     connect().then(
       (socket) => done(null, socket),
       (error) => done(asUnsent(error)),
     );
   };
-  return Object.assign(new Agent({ keepAlive: true, timeout: IDLE_TIMEOUT }), { createConnection });
+  const create = (Agent: typeof http.Agent) => Object.assign(new Agent(options), { createConnection });
+  return { plain: create(http.Agent), tls: create(https.Agent) };
 }
 
 /** The reason of a signal can be any value, even a false one, which the agent would take for success. */
@@ -83,22 +127,4 @@ function explained(error: Error): object {
   if (!alert) return error;
   const message = `the server has refused the client certificate, or requires one (TLS ${alert})`;
   return asUnsent(Object.assign(new Error(message), { code: "CLIENT_CERT_REFUSED" }));
-}
-
-function toReply(response: IncomingMessage, signal: AbortSignal): Reply {
-  const parts: AsyncIterator<Uint8Array, undefined> = response[Symbol.asyncIterator]();
-  const get = (name: string) => response.headers[name]?.toString() ?? null;
-  return {
-    status: response.statusCode ?? 0,
-    headers: { get, has: (name) => get(name) !== null },
-    async read() {
-      try {
-        return (await parts.next()).value;
-      } finally {
-        // A body without a length would otherwise seem to be complete.
-        signal.throwIfAborted();
-      }
-    },
-    cancel: () => void response.destroy(),
-  };
 }
