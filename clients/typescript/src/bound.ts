@@ -1,4 +1,5 @@
 import type { Snapshot } from "./cache.js";
+import type { CallbackOptions } from "./callbacks.js";
 import type { Publication } from "./content.js";
 import { Document, expandDefaults } from "./document.js";
 import { InvalidConfigError, type KvsError } from "./errors.js";
@@ -15,7 +16,7 @@ type Part<T> = T extends readonly unknown[] ? T : T extends object ? { [Name in 
 /** A part of a document, in which a name such as "db/host" stands for a nested member. */
 export type Defaults<T> = Part<T> | (Part<T> & Record<`${string}/${string}`, unknown>) | ReadonlyMap<string, unknown>;
 
-export interface BindOptions<T = unknown, Input = T> {
+export interface BindOptions<T = unknown, Input = T> extends CallbackOptions {
   /**
    * The values beneath those of the store. If they are valid by themselves, the start waits three seconds at most.
    * `{}` stands for the schema's own defaults.
@@ -197,7 +198,7 @@ export class Bound<T = unknown> {
 /** Something that was meant as a schema must not pass for options, since nothing would be validated. */
 function checkedOptions(options: BindOptions | undefined): BindOptions | undefined {
   if (options === undefined) return undefined;
-  const isOption = (name: string) => ["defaults", "cache", "onChange", "signal"].includes(name);
+  const isOption = (name: string) => ["defaults", "cache", "onChange", "concurrent", "signal"].includes(name);
   if (isPlainObject(options) && Object.keys(options).every(isOption)) return options;
-  throw new TypeError("bind needs a Standard Schema, or the options defaults, cache, onChange and signal");
+  throw new TypeError("bind needs a Standard Schema, or the options defaults, cache, onChange, concurrent and signal");
 }

@@ -1,10 +1,10 @@
 import { Cache, type Snapshot, type Storage } from "./cache.js";
+import { type CallbackOptions, Callbacks } from "./callbacks.js";
 import { Content, type Publication } from "./content.js";
 import { KvsError, UnavailableError } from "./errors.js";
 import { Lapse } from "./lapses.js";
 import { barePrefix, keyPath } from "./request.js";
 import { isMisrouted, remedyFor } from "./retry.js";
-import { Serial } from "./serial.js";
 import type { Update } from "./stream.js";
 import { atMost, link } from "./time.js";
 import { describe } from "./warnings.js";
@@ -51,7 +51,7 @@ export interface View {
 export class Follower {
   readonly content: Content;
   readonly cache: Cache | undefined;
-  readonly callbacks: Serial;
+  readonly callbacks: Callbacks;
   /** Why the content is not current. */
   error: KvsError | undefined;
   readonly #ending = new AbortController();
@@ -72,12 +72,13 @@ export class Follower {
     readonly origin: Origin,
     prefix: string,
     readonly view: View,
-    { cache, signal }: { cache?: string; signal?: AbortSignal },
+    { cache, signal, concurrent }: CallbackOptions & { cache?: string; signal?: AbortSignal },
   ) {
     this.content = new Content(barePrefix(prefix), view.isBinding);
     this.cache =
       cache && origin.storage ? new Cache(cache, this.content.prefix, origin.storage, origin.warn) : undefined;
-    this.callbacks = new Serial(() => this.#notify(), origin.nextTurn);
+    const notify = () => this.signal.aborted || view.notify();
+    this.callbacks = new Callbacks(origin, this.content.prefix, notify, { concurrent });
     this.#callerSignal = signal;
   }
 
@@ -157,6 +158,7 @@ export class Follower {
     if (this.content.isLoaded) this.#endStart();
     else if (update instanceof KvsError) this.#noteFailedLoad(update);
     if (this.#isCurrent()) void this.cache?.check();
+    this.callbacks.warnIfBlocked();
     return hidden;
   }
 
@@ -207,14 +209,6 @@ export class Follower {
     if (!isDue && performance.now() - this.#expiryCheckedAt < EXPIRY_INTERVAL) return [];
     this.#expiryCheckedAt = performance.now();
     return this.content.dropExpired();
-  }
-
-  async #notify(): Promise<void> {
-    try {
-      if (!this.signal.aborted) await this.view.notify();
-    } catch (error) {
-      this.origin.warn(`onChange has failed: ${describe(error)}`);
-    }
   }
 }
 

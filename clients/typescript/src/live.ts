@@ -1,10 +1,11 @@
+import type { CallbackOptions } from "./callbacks.js";
 import type { Publication } from "./content.js";
 import type { KvsError } from "./errors.js";
 import { Follower, type Origin } from "./follower.js";
 import { clone, entriesOf } from "./objects.js";
 import { FIRST_PATIENCE } from "./retry.js";
 
-export interface LiveOptions {
+export interface LiveOptions extends CallbackOptions {
   /**
    * Keeps the content, and is used if no node delivers that within three seconds at the start.
    * It is a file in Node.js, and a key of `localStorage` in a browser.

@@ -2,8 +2,9 @@
 export class Serial {
   /** Settles when no run is left. */
   idle: Promise<void> = Promise.resolve();
+  /** The time of the oldest request that no run covers yet, by the monotonic clock. */
+  protected dueAt: number | undefined;
   #state: "idle" | "waiting" | "running" = "idle";
-  #isDue = false;
 
   /** Each run first waits for `gather`, and covers the requests that arrive meanwhile. */
   constructor(
@@ -16,15 +17,15 @@ export class Serial {
   }
 
   request(): void {
-    this.#isDue = true;
+    this.dueAt ??= performance.now();
     if (this.#state === "idle") this.idle = this.#run();
   }
 
   async #run(): Promise<void> {
-    while (this.#isDue) {
+    while (this.dueAt !== undefined) {
       this.#state = "waiting";
       await this.gather();
-      [this.#state, this.#isDue] = ["running", false];
+      [this.#state, this.dueAt] = ["running", undefined];
       await this.job();
     }
     this.#state = "idle";
