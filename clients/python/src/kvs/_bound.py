@@ -68,10 +68,17 @@ class Binding(Copy):
             self._restored = self._state()
 
     async def begin(self) -> bool:
-        if self.content.is_loaded:
+        with guard():
+            is_loaded, is_emptied = self.content.is_loaded, self.content.is_emptied
+        if is_loaded and not is_emptied:
             await self._convert()
         if not self.valid and self._restored:
             await self._fall_back("the cache file does not suffice", self._restored)
+            if not self.valid:
+                self.content.give_up_file()
+        # Whether the empty content is an error depends on whether the file is valid.
+        if is_emptied:
+            await self._convert()
         if not self.valid and self._defaults is not None:
             await self._fall_back("the defaults do not suffice", State(0, [], -math.inf))
         if not self.valid and self._invalid:
@@ -166,13 +173,16 @@ class Binding(Copy):
         return self.valid is not self._notifying
 
     def _state(self) -> State:
-        return State(self.content.version, list(self.content.entries.values()), self.content.current_at)
+        content = self.content
+        return State(content.version, list(content.entries.values()), content.current_at, content.cursor)
 
     def _saved_version(self) -> int:
         return self._last_valid.version
 
     def _saved_state(self) -> State:
-        return self._last_valid._replace(current_at=max(self._last_valid.current_at, self.current_at()))
+        last = self._last_valid
+        cursor = self.content.cursor if last.version == self.content.version else last.cursor
+        return last._replace(current_at=max(last.current_at, self.current_at()), cursor=cursor)
 
 
 class _Value(Handle[Binding], Generic[T_co]):

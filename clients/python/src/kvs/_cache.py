@@ -1,6 +1,7 @@
 """The file of a live copy, which is the same in all client libraries."""
 
 import os
+import re
 import tempfile
 import time
 from _thread import RLock
@@ -23,6 +24,15 @@ class State(NamedTuple):
     version: int
     entries: list[Entry]
     current_at: float
+    cursor: str = ""
+
+
+class Saved(NamedTuple):
+    """The content of a file. `age` is in seconds, and `cursor` is empty if the position is unknown."""
+
+    entries: list[Entry]
+    age: float
+    cursor: str
 
 
 class Cache:
@@ -39,7 +49,7 @@ class Cache:
     def is_due(self) -> bool:
         return self._version() != self._saved_version
 
-    def load(self) -> tuple[list[Entry], float] | None:
+    def load(self) -> Saved | None:
         return load(self.file, self._prefix)
 
     def flush(self) -> None:
@@ -49,8 +59,8 @@ class Cache:
                 with guard():
                     if not self.is_due():
                         return
-                    version, entries, current_at = self._state()
-                save(self.file, self._prefix, entries, monotonic() - current_at)
+                    version, entries, current_at, cursor = self._state()
+                save(self.file, self._prefix, Saved(entries, monotonic() - current_at, cursor))
                 self._saved_version, self._logged_cause = version, ""
                 if (own := _stamps(entries)) != self._written:
                     self._written, self._check_interval = own, _CHECK_INTERVAL
@@ -70,7 +80,7 @@ class Cache:
         with self._writing, suppress(OSError, KvsError):
             last, self._modified_at = self._modified_at, self.file.stat().st_mtime_ns
             saved = self.load() if last != self._modified_at else None
-            if saved and self._written is not None and _is_behind(_stamps(saved[0]), self._written):
+            if saved and self._written is not None and _is_behind(_stamps(saved.entries), self._written):
                 # Copies that disagree must not keep taking turns.
                 self._check_interval *= 2
                 self.renew()
@@ -83,26 +93,29 @@ class Cache:
         self._writing = RLock()
 
 
-def load(file: Path, prefix: str) -> tuple[list[Entry], float] | None:
-    """The entries and their age in seconds, or None if there is no file."""
+def load(file: Path, prefix: str) -> Saved | None:
+    """Returns None if there is no file."""
     try:
         saved = _json.loads(file.read_bytes())
         if saved["prefix"] != prefix:
             raise ValueError(f"it is not a copy of {prefix!r}")
-        return [to_entry(str(item["key"]), item) for item in saved["items"]], time.time() - saved["current_at"] / 1000
+        entries, cursor = [to_entry(str(item["key"]), item) for item in saved["items"]], saved.get("cursor")
+        is_cursor = isinstance(cursor, str) and re.fullmatch("[A-Za-z0-9_-]{1,4096}", cursor)
+        return Saved(entries, time.time() - saved["current_at"] / 1000, cursor if is_cursor else "")
     except (FileNotFoundError, NotADirectoryError):
         return None
     except (OSError, ValueError, LookupError, TypeError, RecursionError) as error:
         raise KvsError(f"the cache file {file} is unusable: {type(error).__name__}: {error}") from error
 
 
-def save(file: Path, prefix: str, entries: list[Entry], age: float) -> None:
+def save(file: Path, prefix: str, saved: Saved) -> None:
     """Writes a file that only its owner can read, and that is complete even after a crash."""
     items = [
         {"key": e.key, "uuid": e.uuid, "timestamp": e.timestamp, "expires": e.expires, **value_fields(e.value, "data")}
-        for e in entries
+        for e in saved.entries
     ]
-    content = encode({"prefix": prefix, "current_at": int((time.time() - age) * 1000), "items": items}).data
+    fields = {"prefix": prefix, "current_at": int((time.time() - saved.age) * 1000), "items": items}
+    content = encode(fields | ({"cursor": saved.cursor} if saved.cursor else {})).data
     for folder in reversed([folder for folder in file.parents if not folder.exists()]):
         folder.mkdir(mode=0o700, exist_ok=True)
     descriptor, temporary = tempfile.mkstemp(dir=file.parent, prefix=f"{file.name}.")

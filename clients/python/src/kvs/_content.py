@@ -21,8 +21,12 @@ class Content:
         self.prefix = prefix
         self.entries: dict[str, Entry] = {}
         self.current_at, self.is_loaded = -math.inf, False
-        # Whether a reset has removed all that a node had delivered, and nothing has arrived since.
+        # The position of the stream at which it had exactly these entries, or "" if that is unknown.
+        self.cursor = ""
+        # Whether a load has removed all entries without proof that they were deleted, and nothing has arrived since.
         self.is_emptied = False
+        # Whether that also applies to the first load, which replaces the entries of the cache file.
+        self._protects_file = False
         # This counts the publications. `changed` and `current_before` describe those since the last `take_changed`.
         self.version, self.changed, self.current_before = 0, set[str](), -math.inf
         self._taken_version, self._next_expiry = 0, math.inf
@@ -53,24 +57,33 @@ class Content:
         self.pending: Changes = {}
         self.is_loading = True
 
+    def discard_load(self) -> None:
+        self.pending, self.is_loading = {}, False
+
     def collect(self, key: str, entry: Entry | None) -> None:
         self.pending[self.name(key)] = entry
 
-    def publish(self) -> None:
+    def publish(self, cursor: str = "", *, is_continuous: bool = False) -> None:
         changes, was_loading = self.pending, self.is_loading
         if was_loading:
             changes = dict.fromkeys(self.entries) | changes
         with guard():
-            replaces_values = was_loading and self.is_loaded and bool(self.entries)
-            self._apply(changes, always=was_loading)
-            self.is_emptied = (self.is_emptied or replaces_values) and not self.entries
-            self.pending, self.is_loading, self.is_loaded = {}, False, True
+            replaces_values = was_loading and (self.is_loaded or self._protects_file) and bool(self.entries)
+            self._apply(changes, always=was_loading or not self.is_loaded)
+            self.is_emptied = (self.is_emptied or (replaces_values and not is_continuous)) and not self.entries
+            self.pending, self.is_loading, self.is_loaded, self.cursor = {}, False, True, cursor
 
-    def restore(self, entries: Iterable[Entry], age: float) -> None:
+    def restore(self, entries: Iterable[Entry], age: float, cursor: str) -> None:
+        self.cursor, self._protects_file = cursor, bool(cursor)
         self._apply(saved := {self.name(entry.key): entry for entry in entries})
         self.saved_names, self._saved_at = set(saved), (time.time() - age) * 1000
         self.current_at = monotonic() - age
         self.take_changed()
+
+    def give_up_file(self) -> None:
+        """Lets any empty store replace the entries of the cache file."""
+        with guard():
+            self._protects_file = self.is_emptied = False
 
     def drop_expired(self) -> None:
         """Does not rely on the node, which may be away or may never have had the value."""
@@ -80,6 +93,12 @@ class Content:
                 self._apply({name: None for name, expires in expiries.items() if expires <= now})
                 # Many keys that expire in turn must not cause a search for each.
                 self._next_expiry = max(min(expiries.values(), default=math.inf), now + 1000)
+
+    def has_loaded_older_value(self) -> bool:
+        return any(
+            (loaded := self.pending.get(name)) and loaded.timestamp < entry.timestamp
+            for name, entry in self.entries.items()
+        )
 
     def covers_cache(self) -> bool:
         """Whether what is loaded has each saved value or a newer one, and no key that was deleted before the saving."""

@@ -11,8 +11,9 @@ from ._errors import KvsError, UnavailableError, log
 from ._fork import guard, register
 from ._io import ClosedError, Io
 from ._orders import Orders
+from ._position import Position
 from ._retry import Remedy, is_misrouted, remedy_for
-from ._stream import CUT_OFF, CaughtUp, Repeated, Settled, Stream, Update
+from ._stream import CUT_OFF, CaughtUp, Repeated, Reset, Settled, Stream, Update
 from ._transport import FIRST_PATIENCE, Transport
 from ._values import Change
 
@@ -64,6 +65,7 @@ class Follower:
         self.copy, self._content, self._timeout, self._on_end = copy, copy.content, transport.timeout, on_end
         orders = Orders(keeps_all_values=True)
         self._stream = Stream(transport, copy.io, copy.content.prefix, "start", orders, self._preferences)
+        self._position = Position(copy.content)
         self._refusal: KvsError | None = None
         self._reload_at, self._reload_cursor = math.inf, ""
         # The names that a reload has listed so far, or None outside of one.
@@ -149,8 +151,7 @@ class Follower:
             await self.copy.io.sleep(1)
 
     async def _step(self, stream: Stream) -> None:
-        # Permissions can also change at an edge that is offline.
-        if self._is_caught_up and self.copy.outage in (None, self._stale) and monotonic() > self._reload_at:
+        if self._is_reload_due():
             with guard():
                 stream.close()
                 self._reload_at, self._reload_cursor, stream.cursor = math.inf, stream.cursor, "start"
@@ -161,6 +162,8 @@ class Follower:
         self._is_applying = True
         for event in events:
             self._apply(stream.decode(event))
+            if not stream.is_open():
+                break
         if events and "settle" not in stream.applied:
             self._settle()
         self._is_applying = False
@@ -168,16 +171,29 @@ class Follower:
             self._content.current_at = min(self._content.current_at, stream.cut_off_at)
             self.copy.report(KvsError(CUT_OFF))
 
+    def _is_reload_due(self) -> bool:
+        # A load would discard the changes that wait for their publication, whereas their orders would stay.
+        if self._position.is_from_file and self._content.pending:
+            return False
+        # Permissions can also change at an edge that is offline.
+        return self._is_caught_up and self.copy.outage in (None, self._stale) and monotonic() > self._reload_at
+
     def _preferences(self) -> list[str]:
         strict = ["handling=strict"] if self.copy.is_strict or self._content.is_loaded else []
-        reload = [f"reload={self._reload_cursor}"] if self._reload_cursor and self._stream.cursor == "start" else []
+        cursor = self._content.cursor if self._position.is_from_file else self._reload_cursor
+        reload = [f"reload={cursor}"] if cursor and self._stream.cursor == "start" else []
         return ["settle=10", *strict, *reload]
 
     def _connected(self) -> None:
         self._has_settled = False
-        if self._stream.cursor == "start" and "reload" in self._stream.applied:
+        if self._stream.cursor != "start":
+            return
+        is_reload_applied = "reload" in self._stream.applied
+        if is_reload_applied and not self._position.is_from_file:
             self._listed, self._is_caught_up = set(), False
-        elif self._stream.cursor == "start":
+        else:
+            self._position.note_listing(is_reload_applied=is_reload_applied)
+            self._stream.orders = Orders(keeps_all_values=True)
             self._start_loading()
 
     def _start_loading(self) -> None:
@@ -186,19 +202,23 @@ class Follower:
 
     def _start_over(self) -> None:
         self._stream.cursor, self._is_applying = "start", False
+        self._position.forget_orders()
         self._start_loading()
 
     def _apply(self, update: Update) -> None:
         if isinstance(update, CaughtUp | Settled):
             self._content.set_time(update.now)
         match update:
-            case Change(op="reset"):
+            case Reset(cause=cause):
+                self._position.note_reset(cause)
                 self._start_loading()
             case Change(key=key) | Repeated(key=key):
                 if self._listed is not None:
                     self._listed.add(self._content.name(key))
                 if isinstance(update, Change):
                     self._content.collect(key, update.entry)
+            case CaughtUp(is_behind=True) if orders := self._position.note_lag():
+                self._resume_from_file(orders)
             case CaughtUp(is_behind=is_behind, is_whole=is_whole):
                 self._catch_up(is_behind, is_whole=is_whole)
             # A load lists the metadata that exists, which is no change.
@@ -212,7 +232,20 @@ class Follower:
                 self._has_settled = False
                 self.copy.report(KvsError(_LAGGING), "lagging")
                 if not self._content.is_loading:
-                    self._content.publish()
+                    self._publish()
+
+    def _resume_from_file(self, orders: Orders) -> None:
+        """Discards a listing that would take writes back, and asks only for the changes after the saved position."""
+        self._stream.close()
+        self._content.discard_load()
+        self._stream.cursor, self._stream.orders, self._is_caught_up = self._content.cursor, orders, True
+        self._reload_within(_BEHIND_INTERVAL)
+
+    def _publish(self) -> None:
+        has_cursor, was_loading = self._is_caught_up and "settle" in self._stream.applied, self._content.is_loading
+        self._content.publish(self._stream.cursor if has_cursor else "", is_continuous=self._position.is_continuous)
+        if was_loading:
+            self._position.note_replacement()
 
     def _catch_up(self, is_behind: bool, *, is_whole: bool) -> None:
         if self._listed is not None and not is_behind:
@@ -235,6 +268,8 @@ class Follower:
     def _accepts_load(self) -> bool:
         """A node that is cut off, or was so a moment ago, may lack what the copy already has."""
         is_cut_off = self._stream.cut_off_at is not None
+        if self._is_caught_up and self._position.vouches_for_load():
+            return True
         if self._content.is_loaded:
             return self._is_caught_up and not is_cut_off
         self._distrusts_until = math.inf if is_cut_off else min(self._distrusts_until, monotonic() + _CATCH_UP_SECONDS)
@@ -261,13 +296,13 @@ class Follower:
             log.warning("the store has none of the values that the live copy of %r had", content.prefix)
         with guard():
             if cut_off_at is None:
-                content.publish()
+                self._publish()
                 content.current_at = monotonic() if stale_at is None else stale_at
                 if is_whole and stale_at is None:
                     self.copy.recover()
             else:
                 content.current_at = cut_off_at if content.is_loading else content.current_at
-                content.publish()
+                self._publish()
 
     def _fail(self, error: KvsError) -> None:
         self._stream.leave(error)

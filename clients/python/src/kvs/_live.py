@@ -107,7 +107,7 @@ class NamedCopy(Copy):
 
     def _saved_state(self) -> State:
         entries = [entry for name, entry in self.content.entries.items() if name != OWN]
-        return State(self.content.version, entries, self.content.current_at)
+        return State(self.content.version, entries, self.content.current_at, self.content.cursor)
 
 
 class View(Handle[NamedCopy], Mapping[str, Any]):

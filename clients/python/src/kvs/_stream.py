@@ -1,5 +1,6 @@
 """Follows the changes of a prefix from node to node."""
 
+import math
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -33,6 +34,13 @@ class Repeated:
 
 
 @dataclass(frozen=True)
+class Reset:
+    """Only nodes from 0.4 on name a `cause`."""
+
+    cause: str
+
+
+@dataclass(frozen=True)
 class CaughtUp:
     """If the node `is_behind`, it lacks writes that the stream had delivered before a reload."""
 
@@ -49,7 +57,7 @@ class Settled:
     now: float | None
 
 
-Update = Change | Repeated | CaughtUp | Settled | Literal["metadata", "rights", "heartbeat", "other"]
+Update = Change | Repeated | Reset | CaughtUp | Settled | Literal["metadata", "rights", "heartbeat", "other"]
 
 
 class Stream:
@@ -124,6 +132,9 @@ class Stream:
         servers = len(self._transport.urls)
         self._node, self._retry_at = (self._node + 1) % servers, monotonic() + backoff(self._failures, servers, error)
 
+    def is_open(self) -> bool:
+        return self._connection is not None
+
     def has_tried_all(self) -> bool:
         return self._failures >= len(self._transport.urls)
 
@@ -162,10 +173,11 @@ class Stream:
                 fields = _json.loads(event.data)
                 op, key = fields["op"], fields["key"]
                 change = Change(op, event.id, key, to_entry(key, fields) if op == "put" else None)
-                return change if self.orders.is_new(key, op, fields["order"]) else Repeated(key)
+                is_new = self.orders.is_new(key, op, fields["order"], fields.get("timestamp", math.inf))
+                return change if is_new else Repeated(key)
             case "reset":
                 self.orders.clear()
-                return Change("reset", event.id)
+                return Reset(_json.loads(event.data or "{}").get("cause", ""))
             case "caught-up":
                 self._needs_session = False
                 fields = _json.loads(event.data or "{}")

@@ -11,7 +11,7 @@ from ._orders import Orders
 from ._request import Request, key_path, prefix_of
 from ._retry import Remedy, is_misrouted, remedy_for
 from ._sse import Event
-from ._stream import CaughtUp, Stream
+from ._stream import CaughtUp, Reset, Stream
 from ._transport import Transport
 from ._values import Change
 
@@ -41,6 +41,8 @@ class Changes:
                 match update:
                     case Change() as change:
                         return change
+                    case Reset():
+                        return Change("reset", event.id)
                     case CaughtUp():
                         return Change("caught-up", event.id)
             except KvsError as error:
