@@ -9,7 +9,6 @@ import { FIRST_PATIENCE } from "./retry.js";
 import { convert, isSchema, type Schema } from "./schema.js";
 import { Serial } from "./serial.js";
 import { atMost } from "./time.js";
-import type { Entry } from "./values.js";
 
 type Part<T> = T extends readonly unknown[] ? T : T extends object ? { [Name in keyof T]?: Part<T[Name]> } : T;
 
@@ -105,6 +104,8 @@ export class Bound<T = unknown> {
     let fallback = isLoaded ? undefined : await this.#fallback(saved);
     if (fallback && !Array.isArray(fallback)) return this.#fallBackTo(fallback);
     if (!isLoaded && !(await follower.loadsWithin(Infinity))) throw follower.unavailable(fallback);
+    // An empty store counts as invalid only if the cache is valid.
+    if (follower.content.isEmptied) fallback ??= await this.#fallback(saved);
     const outcome = await this.#convertContent();
     if (!(outcome instanceof InvalidConfigError)) return this.#accept(outcome);
     fallback ??= await this.#fallback(saved);
@@ -124,6 +125,7 @@ export class Bound<T = unknown> {
       const outcome = content && (await this.#convert(content));
       if (outcome instanceof InvalidConfigError) remarks.push(`${fault}, since ${outcome.message}`);
       else if (outcome) return outcome;
+      if (content === saved) this.#follower.content.rejectCache();
     }
     return remarks;
   }
@@ -138,8 +140,8 @@ export class Bound<T = unknown> {
       this.#outdatedAt ??= wasCurrentAt;
       if (this.#isInUse) this.#converter.request();
     } else if (this.#isInUse && this.#outdatedAt === undefined) {
-      // A reload has confirmed the content, so the cache gets a newer time.
-      this.#save(this.#valid.entries, this.#follower.currentAt);
+      // A reload has confirmed the content, so the cache gets a newer time and position.
+      this.#save(this.#follower.content.snapshot());
     }
   }
 
@@ -180,7 +182,7 @@ export class Bound<T = unknown> {
   #accept(valid: Valid): void {
     [this.#valid, this.#invalid] = [valid, undefined];
     this.#outdatedAt = this.#hasUnconverted ? valid.currentAt : undefined;
-    if (this.#hasConvertedStore) this.#save(valid.entries, valid.currentAt);
+    if (this.#hasConvertedStore) this.#save(valid);
   }
 
   #reject(error: InvalidConfigError): void {
@@ -190,8 +192,8 @@ export class Bound<T = unknown> {
     this.#invalid = error;
   }
 
-  #save(entries: Entry[], currentAt: number): void {
-    this.#follower.cache?.save(() => ({ entries, currentAt }));
+  #save(snapshot: Snapshot): void {
+    this.#follower.cache?.save(() => snapshot);
   }
 }
 

@@ -19,6 +19,8 @@ export type Storage = Pick<Platform, "load" | "save" | "version">;
 export interface Snapshot {
   entries: Entry[];
   currentAt: number;
+  /** The cursor of the stream at that moment. */
+  position?: string;
 }
 
 /** The cache file of a copy, whose text is the same in all client libraries. It is written in the background. */
@@ -116,20 +118,22 @@ export class Cache {
     }
   }
 
-  #serialize({ entries, currentAt }: Snapshot): string {
+  #serialize({ entries, currentAt, position }: Snapshot): string {
     const items = entries.map((entry) => {
       const { key, uuid, timestamp, expires } = entry;
       return { key, uuid, timestamp, expires, ...savedFields(entry) };
     });
-    return stringify({ prefix: this.prefix, current_at: currentAt, items }, { allowsInfinity: true });
+    return stringify({ prefix: this.prefix, current_at: currentAt, cursor: position, items }, { allowsInfinity: true });
   }
 
   #parse(text: string): Snapshot {
-    const saved = parse<{ prefix: string; current_at: number; items: Fields[] }>(text.trim());
+    const saved = parse<{ prefix: string; current_at: number; cursor?: unknown; items: Fields[] }>(text.trim());
     if (saved.prefix !== this.prefix || !saved.items.every(({ key }) => isWithin(key, this.prefix))) {
       throw new Error(`it is not a copy of "${this.prefix}"`);
     }
-    return { entries: saved.items.map((item) => toEntry(item)), currentAt: Number(saved.current_at) || 0 };
+    const position =
+      typeof saved.cursor === "string" && /^[\w-]{1,4096}$/.test(saved.cursor) ? saved.cursor : undefined;
+    return { entries: saved.items.map((item) => toEntry(item)), currentAt: Number(saved.current_at) || 0, position };
   }
 }
 

@@ -1,4 +1,5 @@
 import type { Snapshot } from "./cache.js";
+import { Load } from "./load.js";
 import type { Update } from "./stream.js";
 import type { Entry } from "./values.js";
 
@@ -26,15 +27,21 @@ export class Content {
   entries = new Map<string, Entry>();
   /** By the wall clock, which goes on while a laptop sleeps. */
   currentAt = -Infinity;
+  /** The cursor at which the entries were published. A node of 0.2 gives none. */
+  position: string | undefined;
   isLoaded = false;
-  /** Whether a reset has removed all that a node had delivered, and nothing has arrived since. */
+  /** Whether a load has removed all values without proof that they were deleted, and nothing has arrived since. */
   isEmptied = false;
   /** Whether the node had more changes when it last ended a step. */
   isLagging = false;
   /** The changes that are held back. A removed key has no entry. */
   readonly #pending = new Map<string, Entry | undefined>();
-  /** This replaces the entries once it is complete. */
-  #loading: Map<string, Entry> | undefined;
+  #loading: Load | undefined;
+  /** The timestamps of the entries when a load was last discarded. They stand in for the orders, which a cache lacks. */
+  #floors: Map<string, number> | undefined;
+  /** Whether a load was discarded, and the changes after the position have not settled yet. */
+  #isResuming = false;
+  #isCacheInvalid = false;
   /** The names that a reload has listed so far. */
   #listed: Set<string> | undefined;
   #isCaughtUp = false;
@@ -57,6 +64,15 @@ export class Content {
     return this.#isCaughtUp && performance.now() > this.#reloadAt;
   }
 
+  get isResuming(): boolean {
+    return this.#isResuming;
+  }
+
+  /** Whether a reload can be merged into the entries, which requires that their orders are known. */
+  get mergesReloads(): boolean {
+    return this.isLoaded && !this.#loading && !this.#floors;
+  }
+
   /** Whether the first load is still held back, although its node has contact again. */
   get isCatchingUp(): boolean {
     return this.#isHeld && this.#contactSince !== undefined;
@@ -72,12 +88,17 @@ export class Content {
       case "put":
       case "delete":
       case "expire":
-        this.#pending.set(this.#name(update.key), update.op === "put" ? update : undefined);
+        this.#collect(this.#name(update.key), update.op === "put" ? update : undefined, update.timestamp);
         break;
       case "reset":
+        this.#beginListing(this.#loading ?? this.#newLoad(false));
+        this.#loading?.reset(update.cause);
+        break;
       case "restart":
+        this.#beginListing(this.#newLoad(false));
+        break;
       case "reload":
-        this.#beginListing(update.op === "reload" && !this.#loading);
+        this.#beginListing(this.mergesReloads ? undefined : this.#newLoad(true));
         break;
       case "metadata":
         if (this.#isCaughtUp) this.#reloadWithin(RELOAD_SOON);
@@ -87,19 +108,22 @@ export class Content {
         break;
       case "caught-up":
         this.isLagging = update.isWhole === false;
-        return this.#endListing(update.isBehind === true, cutOffAt);
+        if (update.isBehind && this.#loading?.isResumable) return this.#discardLoad();
+        return this.#endListing(update.isBehind === true, update.position, cutOffAt);
       case "settled":
         this.isLagging = !update.isWhole;
-        return this.#publish(cutOffAt);
+        return this.#isResuming
+          ? this.#endResuming(update.position, cutOffAt)
+          : this.#publish(update.position, cutOffAt);
       case "heartbeat":
-        if (!this.#pending.size) return this.#publish(cutOffAt);
+        if (!this.#pending.size && !this.#isResuming) return this.#publish(update.position, cutOffAt);
     }
     return undefined;
   }
 
   has(key: string): boolean {
     const name = this.#name(key);
-    return Boolean(this.#pending.has(name) ? this.#pending.get(name) : (this.#loading ?? this.entries).has(name));
+    return Boolean(this.#pending.has(name) ? this.#pending.get(name) : (this.#loading ?? this).entries.has(name));
   }
 
   /** Does not rely on the node, which may be away or may never have had the value. Returns the names. */
@@ -111,14 +135,19 @@ export class Content {
   }
 
   snapshot(): Snapshot {
-    return { entries: [...this.entries.values()], currentAt: this.currentAt };
+    return { entries: [...this.entries.values()], currentAt: this.currentAt, position: this.position };
   }
 
-  restore({ entries, currentAt }: Snapshot): void {
+  restore({ entries, currentAt, position }: Snapshot): void {
     this.entries = new Map(entries.map((entry) => [this.#name(entry.key), entry]));
-    this.currentAt = currentAt;
+    [this.currentAt, this.position] = [currentAt, position];
     this.#saved = { names: new Set(this.entries.keys()), currentAt };
     this.dropExpired();
+  }
+
+  /** Lets an empty store replace the content of the cache, which is of no use to the application. */
+  rejectCache(): void {
+    [this.#isCacheInvalid, this.isEmptied] = [true, false];
   }
 
   /** The client's own clock may be wrong, so it counts only until a node has told its time. */
@@ -130,30 +159,59 @@ export class Content {
     this.#reloadAt = Math.min(this.#reloadAt, performance.now() + milliseconds);
   }
 
-  #beginListing(keepsEntries: boolean): void {
-    if (!keepsEntries) this.#pending.clear();
-    [this.#loading, this.#listed] = keepsEntries ? [undefined, new Set()] : [new Map(), undefined];
-    [this.#isCaughtUp, this.#reloadAt] = [false, Infinity];
+  #collect(name: string, entry: Entry | undefined, timestamp = Infinity): void {
+    if (this.#loading || timestamp >= (this.#floors?.get(name) ?? 0)) this.#pending.set(name, entry);
   }
 
-  #endListing(isBehind: boolean, cutOffAt: number | undefined): Publication | undefined {
+  #newLoad(isAccepted: boolean): Load {
+    return new Load(this.position !== undefined, isAccepted);
+  }
+
+  /** Without a load, the listing is merged into the entries. */
+  #beginListing(load: Load | undefined): void {
+    if (load) this.#pending.clear();
+    [this.#loading, this.#listed] = [load, load ? undefined : new Set()];
+    [this.#isCaughtUp, this.#isResuming, this.#reloadAt] = [false, false, Infinity];
+  }
+
+  /** The node lacks writes that the entries have, so only its changes after the position can be used. */
+  #discardLoad(): undefined {
+    this.#pending.clear();
+    this.#floors = new Map(Array.from(this.entries, ([name, { timestamp }]) => [name, timestamp]));
+    [this.#loading, this.#isResuming] = [undefined, true];
+  }
+
+  /** Until here, metadata causes no reload, which could be discarded and bring the same metadata again. */
+  #endResuming(position: string | undefined, cutOffAt: number | undefined): Publication | undefined {
+    [this.#isResuming, this.#saved, this.isLoaded] = [false, undefined, true];
+    return this.#endListing(true, position, cutOffAt);
+  }
+
+  #endListing(isBehind: boolean, position: string | undefined, cutOffAt: number | undefined): Publication | undefined {
+    if (isBehind && this.#loading) this.#loading.isContinuous = false;
     const listed = this.#listed;
     const unlisted = listed && !isBehind ? [...this.entries].filter(([name]) => !listed.has(name)) : [];
     for (const [name] of unlisted) this.#pending.set(name, undefined);
     [this.#listed, this.#isCaughtUp] = [undefined, true];
     this.#reloadWithin(isBehind ? RELOAD_RETRY : RELOAD_INTERVAL);
-    const publication = this.#publish(cutOffAt);
+    const publication = this.#publish(position, cutOffAt);
     return publication && { names: publication.names, hidden: unlisted.map(([, { key }]) => key), endsLoad: true };
   }
 
-  #publish(cutOffAt: number | undefined): Publication | undefined {
+  #publish(position: string | undefined, cutOffAt: number | undefined): Publication | undefined {
     const loading = this.#loading;
-    const names = this.#applyPending(loading ?? this.entries);
+    const names = this.#applyPending((loading ?? this).entries);
     if (loading && (!this.#isCaughtUp || this.#holdsBack(loading))) return undefined;
     if (loading || (cutOffAt === undefined && !this.isLagging)) this.currentAt = cutOffAt ?? Date.now();
-    if ((loading ?? this.entries).size) this.isEmptied = false;
-    else if (loading && this.isLoaded && this.entries.size) this.isEmptied = true;
-    return { names: loading ? this.#replace(loading) : names, hidden: [], endsLoad: loading !== undefined };
+    if (this.#isCaughtUp || position === undefined) this.position = position;
+    if ((loading ?? this).entries.size) this.isEmptied = false;
+    else if (loading && this.#mayLoseValues(loading)) this.isEmptied = true;
+    return { names: loading ? this.#replace(loading.entries) : names, hidden: [], endsLoad: loading !== undefined };
+  }
+
+  /** A cache without a position cannot tell deletes from a replaced store, and follows the store. */
+  #mayLoseValues({ isContinuous, hasPosition }: Load): boolean {
+    return !isContinuous && this.entries.size > 0 && (this.isLoaded || (hasPosition && !this.#isCacheInvalid));
   }
 
   #applyPending(entries: Map<string, Entry>): string[] {
@@ -172,16 +230,18 @@ export class Content {
     // A prefix beyond the caller's scopes looks empty. The node refuses it at a reload, which is strict.
     if (!this.isLoaded && !after.size) this.#reloadWithin(RELOAD_SOON);
     [this.entries, this.#loading, this.#saved, this.isLoaded] = [after, undefined, undefined, true];
+    [this.#floors, this.#isHeld] = [undefined, false];
     const names = new Set([...before.keys(), ...after.keys()]);
     return [...names].filter((name) => before.get(name)?.uuid !== after.get(name)?.uuid);
   }
 
   /** A node that is cut off, or has just been, may lack what the copy already has. */
-  #holdsBack(loaded: Map<string, Entry>): boolean {
+  #holdsBack(load: Load): boolean {
+    if (load.isContinuous && !load.takesBack(this.entries)) return false;
     const since = this.#contactSince;
     if (this.isLoaded) return since === undefined;
     const mayBeStale = since === undefined || (this.#isHeld && performance.now() - since < CATCH_UP_TIME);
-    this.#isHeld = mayBeStale && !this.#coversCache(loaded);
+    this.#isHeld = mayBeStale && !this.#coversCache(load.entries);
     return this.#isHeld;
   }
 

@@ -84,7 +84,10 @@ export class Live {
     if (content.isLoaded) {
       this.#adviseToBind();
       const isBelow = ({ key }: { key: string }) => key !== content.prefix;
-      cache?.save(() => ({ entries: [...content.entries.values()].filter(isBelow), currentAt: content.currentAt }));
+      cache?.save(() => {
+        const snapshot = content.snapshot();
+        return { ...snapshot, entries: snapshot.entries.filter(isBelow) };
+      });
     }
     if (!this.#isInUse || !this.#options.onChange) return;
     for (const name of names) if (name) this.#changed.add(name);

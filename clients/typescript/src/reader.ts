@@ -21,14 +21,20 @@ async function read(transport: Transport, follower: Follower): Promise<never> {
   const stream = new Stream(transport, content.prefix, "start", {
     isStrict: () => view.isBinding || content.isLoaded,
     has: (key) => content.has(key),
+    mergesReloads: () => content.mergesReloads,
   });
-  while (true) {
-    for await (const update of stream.follow(follower.signal)) {
-      stream.forget(follower.receive(update, stream.cutOffAt, stream.staleAt));
-      // Permissions can also change at an edge that is offline.
-      const isOnlyStale = follower.error instanceof Lapse && follower.error.kind === "stale";
-      if ((!follower.error || isOnlyStale) && content.isReloadDue) break;
-    }
-    stream.reload();
+  if (content.position) stream.reload(content.position);
+  while (true) await followUntilRepositioned(stream, follower);
+}
+
+async function followUntilRepositioned(stream: Stream, follower: Follower): Promise<void> {
+  const { content } = follower;
+  for await (const update of stream.follow(follower.signal)) {
+    const wasResuming = content.isResuming;
+    stream.forget(follower.receive(update, stream.cutOffAt, stream.staleAt));
+    if (content.isResuming && !wasResuming && content.position) return stream.rewind(content.position);
+    // Permissions can also change at an edge that is offline.
+    const isOnlyStale = follower.error instanceof Lapse && follower.error.kind === "stale";
+    if ((!follower.error || isOnlyStale) && content.isReloadDue) return stream.reload();
   }
 }

@@ -15,20 +15,35 @@ const MAX_SILENCE = 6000;
 
 /** The updates with a cursor are those that a watch delivers. */
 export type Update =
-  | (Change & { isBehind?: boolean; isWhole?: boolean; now?: number })
-  // All keys follow. After "restart" they replace the content, and after "reload" they are ordinary changes.
+  | (Change & Details)
+  // All keys follow. After "restart" they replace the content, and "reload" means that the node knows the last cursor.
   | { op: "restart" | "reload" }
   // A change that is not newer than an earlier one.
   | { op: "repeated"; key: string }
   // The changes so far belong together. Unless they are whole, the node has more. `now` is the node's time.
-  | { op: "settled"; isWhole: boolean; now?: number }
-  | { op: "metadata" | "rights" | "heartbeat" | "other" };
+  | { op: "settled"; isWhole: boolean; now?: number; position?: string }
+  | { op: "heartbeat"; position?: string }
+  | { op: "metadata" | "rights" | "other" };
+
+/** What only a copy learns about a change. */
+interface Details {
+  timestamp?: number;
+  /** Why the node has sent a reset. Nodes before 0.4 omit it. */
+  cause?: string;
+  isBehind?: boolean;
+  isWhole?: boolean;
+  now?: number;
+  /** The stream's cursor, if the node marks the ends of writes. */
+  position?: string;
+}
 
 /** What a stream needs to know about the live copy that it serves. */
 export interface Copy {
   /** Whether the node should refuse a prefix that no scope of the caller reaches. */
   isStrict(): boolean;
   has(key: string): boolean;
+  /** If not, the copy needs each key of a reload, even one that it has had before. */
+  mergesReloads(): boolean;
 }
 
 /** Follows the changes of a prefix from node to node. */
@@ -41,6 +56,7 @@ export class Stream {
   #node: string;
   #needsSession: boolean;
   #hasSearched = false;
+  #isSettling = false;
   readonly #orders: Orders;
   readonly #copy: Copy | undefined;
   /** The last cursor before a reload. */
@@ -59,9 +75,15 @@ export class Stream {
     this.#copy = copy;
   }
 
-  /** Makes the next connection list all keys again. */
-  reload(): void {
-    if (this.cursor !== "start") [this.#reloadFrom, this.cursor] = [this.cursor, "start"];
+  /** Makes the next connection list all keys again, and report whether its node has the writes up to a cursor. */
+  reload(from = this.cursor): void {
+    if (from !== "start") [this.#reloadFrom, this.cursor] = [from, "start"];
+  }
+
+  /** Makes the next connection continue after an earlier cursor, as if nothing had arrived since. */
+  rewind(cursor: string): void {
+    this.cursor = cursor;
+    this.#orders.clear();
   }
 
   /** Lets the last change of each of these keys pass again. */
@@ -91,6 +113,7 @@ export class Stream {
     try {
       const response = await within(MAX_SILENCE, undefined, (s) => this.#open(s), connection);
       const applied: string[] = response.headers.get("preference-applied")?.match(/[^,\s=]+/g) ?? [];
+      this.#isSettling = applied.includes("settle");
       if (this.cursor === "start") yield this.#beginListing(applied.includes("reload"));
       const turnEnd = performance.now() + CUT_OFF_TURN;
       while (this.cutOffAt === undefined || performance.now() < turnEnd) {
@@ -103,7 +126,7 @@ export class Stream {
           yield update;
         }
         // A node of 0.2 does not mark the end of a write.
-        if (!applied.includes("settle")) yield { op: "settled", isWhole: true };
+        if (!this.#isSettling) yield { op: "settled", isWhole: true };
       }
       return new Lapse("cut-off");
     } catch (error) {
@@ -115,7 +138,7 @@ export class Stream {
   }
 
   #beginListing(isReload: boolean): Update {
-    if (!isReload) this.#orders.clear();
+    if (!isReload || !this.#copy?.mergesReloads()) this.#orders.clear();
     return { op: isReload ? "reload" : "restart" };
   }
 
@@ -140,7 +163,8 @@ export class Stream {
       throw this.transport.errorFor(response, await bodyOf(response));
     }
     const seconds = response.headers.get("kvs-cut-off");
-    this.cutOffAt = seconds ? Date.now() - Number(seconds) * 1000 : undefined;
+    // A repeated header arrives as a list, of which the first number counts.
+    this.cutOffAt = seconds ? Date.now() - Number.parseFloat(seconds) * 1000 : undefined;
     this.staleAt = undefined;
     if (seconds && isStart && !this.#hasSearched) {
       this.#hasSearched = true;
@@ -160,28 +184,30 @@ export class Stream {
   }
 
   #interpret({ name: op, id: cursor, data }: Event): Update {
+    const position = this.#isSettling ? cursor || this.cursor : undefined;
     switch (op) {
       case "put":
       case "delete":
       case "expire": {
         const fields = parse<Fields & { order: string }>(data);
         if (typeof fields.key !== "string") throw new TypeError("the key is missing");
-        const change = op === "put" ? toPut(fields, cursor) : { op, key: fields.key, cursor };
+        const details = this.#copy && { timestamp: fields.timestamp };
+        const change = op === "put" ? toPut(fields, cursor) : { op, key: fields.key, cursor, ...details };
         // An expiry has the order of its put, and follows it.
         const isNew = this.#orders.advance(fields.key, fields.order + (op === "expire" ? "+" : ""));
         return isNew ? change : { op: "repeated", key: fields.key };
       }
       case "reset":
         this.#orders.clear();
-        return { op, cursor };
+        return this.#copy ? { op, cursor, cause: parse<Details>(data || "{}").cause } : { op, cursor };
       case "caught-up": {
         this.#needsSession = false;
         const { behind, whole, now } = parse<{ behind?: boolean; whole?: boolean; now?: number }>(data || "{}");
-        return this.#copy ? { op, cursor, isBehind: behind, isWhole: whole, now } : { op, cursor };
+        return this.#copy ? { op, cursor, isBehind: behind, isWhole: whole, now, position } : { op, cursor };
       }
       case "settled": {
         const { whole, now } = parse<{ whole: boolean; now?: number }>(data);
-        return { op, isWhole: whole, now };
+        return { op, isWhole: whole, now, position };
       }
       case "metadata":
       case "rights":
@@ -199,6 +225,6 @@ export class Stream {
         this.cutOffAt = undefined;
     }
     // A connection begins with a bare id, which does not show that the node has nothing more to send.
-    return { op: op || cursor ? "other" : "heartbeat" };
+    return op || cursor ? { op: "other" } : { op: "heartbeat", position };
   }
 }

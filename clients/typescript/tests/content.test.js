@@ -1,4 +1,4 @@
-// The rules of a copy that depend on time.
+// The rules of a copy that depend on time, or on a rare order of events.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Content } from "../dist/content.js";
@@ -47,4 +47,48 @@ test("new rights during a load lead to a reload after it", (t) => {
   assert.equal(content.isReloadDue, false);
   content.apply(CAUGHT_UP);
   assert.equal(content.isReloadDue, true);
+});
+
+/** The content of a cache with a position, after some updates from a node that is cut off. */
+function positioned(...updates) {
+  const content = new Content("shop", true);
+  content.restore({ entries: [put("shop/a", 5), put("shop/b", 5)], currentAt: 10, position: "saved" });
+  for (const update of updates) content.apply(update, 0);
+  return content;
+}
+
+test("a node that is cut off deletes saved keys only if it has all that the cache had", () => {
+  const [reload, restart, reset] = [{ op: "reload" }, { op: "restart" }, (cause) => ({ op: "reset", cause })];
+  for (const [isShown, ...updates] of [
+    [true, reload, CAUGHT_UP],
+    [true, restart, reset("purged"), CAUGHT_UP],
+    [false, restart, CAUGHT_UP],
+    [false, reload, reset(), CAUGHT_UP],
+    [false, reload, put("shop/a", 4), CAUGHT_UP],
+    [false, restart, reset("lost"), reset("purged"), CAUGHT_UP],
+    [false, restart, reset("purged"), { ...CAUGHT_UP, isBehind: true }],
+  ]) {
+    assert.equal(positioned(...updates).isLoaded, isShown, JSON.stringify(updates));
+  }
+});
+
+test("a node that is behind only adds newer changes, until a reload replaces the content", (t) => {
+  const pass = clock(t);
+  const content = positioned({ op: "reload" }, put("shop/deleted", 1), { ...CAUGHT_UP, isBehind: true });
+  const older = [put("shop/a", 4), { op: "delete", key: "shop/b", timestamp: 4 }];
+  for (const update of [{ op: "heartbeat" }, ...older, { op: "metadata" }, put("shop/c", 3)]) {
+    assert.equal(content.apply(update), undefined);
+  }
+  assert.deepEqual(content.apply({ op: "settled", isWhole: true, position: "later" }).names, ["c"]);
+  assert.deepEqual(
+    [59_000, 2000].map((time) => pass(time) ?? content.isReloadDue),
+    [false, true],
+  );
+  for (const update of [{ op: "reload" }, put("shop/a", 5), CAUGHT_UP]) content.apply(update);
+  assert.deepEqual([[...content.entries.keys()], content.mergesReloads], [["a"], true]);
+});
+
+test("a cursor within a listing does not become the position", () => {
+  const loaded = [{ op: "reload" }, { ...CAUGHT_UP, position: "loaded" }];
+  assert.equal(positioned(...loaded, { op: "reload" }, { op: "heartbeat", position: "within" }).position, "loaded");
 });

@@ -131,3 +131,11 @@ test("a watch logs each outage once, unless its first reconnection succeeds", as
     [502, 404].map((status) => `the watch of "shop" is interrupted: ${status} unexpected response: "away"`),
   );
 });
+
+test("a repeated header Kvs-Cut-Off still gives a copy its age", async (t) => {
+  const headers = { "content-type": "text/event-stream", "kvs-cut-off": ["9", "9"] };
+  const client = await clientOf(t, (_, response) => response.writeHead(200, headers).write(CAUGHT_UP), { warn() {} });
+  const config = await client.live("");
+  await config.close();
+  assert.ok(config.ageMs >= 9000);
+});
