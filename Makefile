@@ -97,7 +97,7 @@ manifests: setup ## write the generated files: the OpenAPI document, reference p
 
 ##@ Test more (these install what they need, and most need root)
 
-test-all: test test-cluster lint test-system test-docs test-clients test-packages test-console test-interop test-fuzz test-bench charts deny e2e-gate test-release ## run the linters and all tests except the long runs, which needs root
+test-all: test test-cluster lint test-system test-docs test-clients test-packages test-interfaces test-console test-interop test-fuzz test-bench charts deny e2e-gate test-release ## run the linters and all tests except the long runs, which needs root
 
 test-system: ## run the tests that need root or a server: partitions, full disks, S3, the rolling upgrade
 	@scripts/setup system
@@ -114,19 +114,25 @@ test-docs: ## run the commands and the example programs of the docs
 test-clients: setup ## test the client libraries against real nodes, through a proxy that injects faults
 	@scripts/clients test
 
-test-packages: ## install the client libraries from their packages and from Git, and run their examples and the last release's tests
+test-packages: ## install the client libraries from their packages and from Git, and run their examples and the tests of earlier releases
 	@scripts/setup browser
 	@scripts/clients install
 	@scripts/clients released
+	@scripts/python-versions
+
+test-interfaces: ## compare the public interfaces of the libraries with those of the last release
+	@scripts/setup build libraries
+	@scripts/interfaces
 
 test-console: ## test the web console in a browser
 	@scripts/setup browser
 	@scripts/console test
 
 # Schemathesis has a fixed seed here, so that a commit always has the same result.
-test-interop: demo ## test with Consul's clients, nginx, Envoy, a second S3 server, systemd and Schemathesis
+test-interop: demo ## test with Consul's clients, four proxies, a second S3 server, systemd and Schemathesis
 	@e2e/interop/consul/run
 	@e2e/interop/proxy
+	@scripts/clients proxies
 	@e2e/interop/with-s3 versitygw $(TEST) --tests backup_s3 -- --ignored
 	@e2e/interop/systemd
 	@SEED=1 e2e/interop/schemathesis/run

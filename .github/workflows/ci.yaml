@@ -13,7 +13,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test, test-cluster, lint, test-docs, test-fuzz, test-bench, charts, deny, e2e-gate]
+        target: [test, test-cluster, lint, test-docs, test-interfaces, test-fuzz, test-bench, charts, deny, e2e-gate]
         include:
           - { target: test-system, root: true }
           - { target: test-clients, root: true }
