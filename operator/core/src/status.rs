@@ -116,7 +116,12 @@ fn steps(input: &StatusInput<'_>, before: &KvsClusterStatus) -> Vec<PlannedStep>
     let step = |wait: &BlockedStep| {
         let since = since(before, wait).cloned().unwrap_or_else(|| time(now));
         let (step, waits_for) = (wait.step.clone(), Some(wait.reason.to_string()));
-        PlannedStep { step, waits_for, since: Some(since) }
+        PlannedStep {
+            step,
+            waits_for,
+            cause: serde_json::to_string(&wait.reason).ok(),
+            since: Some(since),
+        }
     };
     let mut steps: Vec<PlannedStep> = plan.blocked.iter().map(step).collect();
     if plan.kind.is_none() || input.template_hash.is_empty() {
@@ -126,29 +131,33 @@ fn steps(input: &StatusInput<'_>, before: &KvsClusterStatus) -> Vec<PlannedStep>
     let now_done = plan.step.as_ref().map(ToString::to_string);
     for step in forecast::steps(&desired, input.observed, MAX_PLANNED) {
         if Some(&step) != now_done.as_ref() && !steps.iter().any(|one| one.step == step) {
-            steps.push(PlannedStep { step, waits_for: None, since: None });
+            steps.push(PlannedStep { step, waits_for: None, cause: None, since: None });
         }
     }
     steps
 }
 
-/// Since when a step is blocked for this reason. Details after a colon are ignored, since numbers in them
-/// change.
+/// `None` in the status of an earlier operator, or with its definition of the resource.
+fn cause(step: &PlannedStep) -> Option<BlockedReason> {
+    serde_json::from_str(step.cause.as_ref()?).ok()
+}
+
+/// Since when a step is blocked for this reason.
 fn since<'a>(before: &'a KvsClusterStatus, wait: &BlockedStep) -> Option<&'a Time> {
-    let cause = |text: &str| text.split(": ").next().map(str::to_owned);
-    let now = cause(&wait.reason.to_string());
-    let same = |was: &&PlannedStep| {
-        was.step == wait.step && was.waits_for.as_deref().and_then(cause) == now
+    let is_same = |was: &&PlannedStep| match cause(was) {
+        Some(cause) => cause.without_details() == wait.reason.clone().without_details(),
+        None => was.waits_for == Some(wait.reason.to_string()),
     };
-    before.plan.iter().find(same)?.since.as_ref()
+    before.plan.iter().filter(|was| was.step == wait.step).find(is_same)?.since.as_ref()
 }
 
 /// Why a pod was refused according to the previous status. Kubernetes retries less and less often, and its
 /// events expire in between.
 pub fn previous_refusal(before: &KvsClusterStatus, ordinal: Ordinal) -> Option<String> {
-    let refused = BlockedReason::PodRefused(ordinal, String::new()).to_string();
-    let mut waits = before.plan.iter().filter_map(|step| step.waits_for.as_deref());
-    waits.find_map(|text| text.strip_prefix(&refused)).map(str::to_owned)
+    before.plan.iter().find_map(|step| match cause(step)? {
+        BlockedReason::PodRefused(at, why) if at == ordinal => Some(why),
+        _ => None,
+    })
 }
 
 pub fn time(at: UnixMillis) -> Time {

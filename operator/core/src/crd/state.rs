@@ -151,6 +151,9 @@ pub struct PlannedStep {
     /// What the step is blocked by.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waits_for: Option<String>,
+    /// The same in a form that the operator reads, and that may change in any release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
     /// When it was blocked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,

@@ -2,11 +2,12 @@
 
 use std::fmt;
 
+use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::observed::Ordinal;
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BlockedReason {
     /// There are disks, but not the Secret that they belong to.
     ClusterFileLost,
@@ -129,6 +130,22 @@ impl BlockedReason {
         }
     }
 
+    /// Omits the texts of other programs, in which numbers change while the reason stays.
+    #[must_use]
+    pub fn without_details(mut self) -> Self {
+        match &mut self {
+            Self::ClusterFileUnusable(text)
+            | Self::InvalidConfig(text)
+            | Self::PodRefused(_, text)
+            | Self::DisruptionBudget(text)
+            | Self::StepFailed(text)
+            | Self::RestoreFailing(text) => text.clear(),
+            Self::PodNotReady(_, text) => *text = None,
+            _ => {}
+        }
+        self
+    }
+
     /// Whether it only resolves by an action of the user.
     pub const fn needs_user_action(&self) -> bool {
         matches!(
@@ -214,7 +231,6 @@ impl fmt::Display for BlockedReason {
             Self::InvalidConfig(why) => write!(f, "spec.config is invalid: {why}"),
             Self::StatefulSetPending => f.write_str("Kubernetes has not processed the last change yet"),
             Self::PodMissing(at) => write!(f, "pod {at} does not exist yet"),
-            // `previous_refusal` parses this text.
             Self::PodRefused(at, why) => write!(f, "pod {at} is refused: {why}"),
             Self::PodTerminating(at) => write!(f, "pod {at} is terminating"),
             Self::PodNotReady(at, None) => write!(f, "pod {at} is not ready"),
