@@ -406,7 +406,7 @@ async fn failure(response: Response) -> ClientError {
     let is_problem =
         content_type(&response).is_some_and(|kind| kind.starts_with(PROBLEM_CONTENT_TYPE));
     let advice = response.extensions().get::<TokenAdvice>().copied();
-    let via = via(&response);
+    let (via, summary) = (via(&response), summary(&response));
     let body = match read_body(response).await {
         Ok(body) => body,
         Err(error) => return error,
@@ -418,8 +418,21 @@ async fn failure(response: Response) -> ClientError {
             }
             ClientError::Problem(Box::new(problem))
         }
-        _ => ClientError::unexpected(url, status, excerpt(&body)).through(via.as_ref()),
+        _ => ClientError::unexpected(url, status, summary.unwrap_or_else(|| excerpt(&body)))
+            .through(via.as_ref()),
     }
+}
+
+/// Describes a response whose body would not help.
+fn summary(response: &Response) -> Option<String> {
+    let location =
+        response.headers().get("location").filter(|_| response.status().is_redirection());
+    let Some(mut target) = location.and_then(|text| response.url().join(text.to_str().ok()?).ok())
+    else {
+        return is_page(response).then(|| "a web page".to_owned());
+    };
+    target.set_password(None).and_then(|()| target.set_username("")).ok()?;
+    Some(format!("a redirect to {target}"))
 }
 
 fn via(response: &Response) -> Option<Via> {
@@ -432,8 +445,12 @@ fn content_type(response: &Response) -> Option<&str> {
 
 /// Whether the response about a key is the web page of another server. A node sends HTML only as a raw value.
 fn is_page(response: &Response) -> bool {
-    content_type(response).is_some_and(|kind| kind.starts_with("text/html"))
-        && !response.url().query_pairs().any(|(name, _)| name == "raw")
+    let is_value = || {
+        let headers = response.headers();
+        response.url().query_pairs().any(|(name, _)| name == "raw")
+            && (values::head(headers).uuid.is_some() || headers.contains_key("kvs-session"))
+    };
+    content_type(response).is_some_and(|kind| kind.starts_with("text/html")) && !is_value()
 }
 
 /// Whether the response to `HEAD` says that a key has no value. Another server's 404 has a content type of its own.

@@ -8,7 +8,8 @@
 //!
 //! A [`Listing`] and a settled stream each have whole batches. So has the copy, which takes the later state of each key.
 
-mod selection;
+#![expect(deprecated, reason = "this module implements the released type")]
+
 #[cfg(test)]
 mod tests;
 
@@ -17,8 +18,11 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-pub use self::selection::Selection;
-use crate::{Change, ChangeOp, Client, FullChange, Listing, Stored, TreeItem, Value, WatchUpdate};
+use crate::client::follow::read::Read;
+use crate::{
+    Change, ChangeOp, Client, ClientError, Follow, FullChange, Listing, Selection, Stored,
+    TreeItem, Value, WatchUpdate,
+};
 
 // All times are milliseconds.
 
@@ -34,6 +38,8 @@ const STREAM_TRUST: u64 = 5 * 60_000;
 const REPLICATION_LAG: u64 = 1_000;
 /// The time in which a node that was cut off catches up. It is longer than the time between two reads.
 const CATCH_UP: u64 = 20_000;
+/// How long a listing waits for the proof that its batches are whole.
+const PROOF_WAIT: u64 = 10_000;
 
 /// The values of a [`Selection`], from reads and from the updates of a [`Watch`](crate::Watch) with values.
 ///
@@ -43,6 +49,7 @@ const CATCH_UP: u64 = 20_000;
 ///
 /// To get every atomic batch whole, use [`Self::apply_settled`] and [`Self::merge_listing`] instead.
 #[derive(Debug, Default)]
+#[deprecated(since = "0.4.0", note = "use `Subscriber`")]
 pub struct Content {
     selection: Selection,
     /// The selection of the last read.
@@ -61,7 +68,7 @@ pub struct Content {
     /// The same for the last changes.
     is_stream_unproven: bool,
     /// See [`Self::limit_proof_wait`].
-    pub(crate) max_proof_wait: Option<Duration>,
+    max_proof_wait: Option<Duration>,
 }
 
 /// The newest known state of a key.
@@ -202,7 +209,7 @@ impl Content {
     }
 
     /// As [`Self::merge`], and keeps the times of expiry.
-    pub(crate) fn merge_items(&mut self, items: Vec<TreeItem>, client: &Client, now: u64) {
+    fn merge_items(&mut self, items: Vec<TreeItem>, client: &Client, now: u64) {
         let (mut read, mut expiries) = (BTreeMap::new(), BTreeMap::new());
         for TreeItem { key, uuid, timestamp, expires, value } in items {
             expiries.extend(expires.map(|at| (uuid, at)));
@@ -303,6 +310,35 @@ impl Content {
         self.rereads = if self.read_at.is_some() { self.rereads + 1 } else { 0 };
         self.read_at = Some(now);
         self.last_read.clone_from(&self.selection);
+    }
+}
+
+impl Listing {
+    /// Sends no request yet. A content that is not whole anyway does not wait for a proof.
+    pub fn new(content: &Content) -> Self {
+        let patience = Duration::from_millis(if content.is_whole() { PROOF_WAIT } else { 0 });
+        Self::of(
+            content.selection.clone(),
+            content.max_proof_wait.map_or(patience, |limit| patience.min(limit)),
+        )
+    }
+}
+
+impl Follow {
+    /// Reads the selection of `content` with a [`Listing`], and merges it. `now` returns the time in Unix milliseconds.
+    ///
+    /// # Errors
+    /// There is no connection, or it has ended with this error.
+    pub async fn read_into(
+        &mut self,
+        content: &mut Content,
+        now: fn() -> u64,
+    ) -> Result<(), ClientError> {
+        match self.read_selection(Listing::new(content)).await? {
+            (Read::Listed(listing), client) => content.merge_listing(*listing, &client, now()),
+            (Read::Items(items), client) => content.merge_items(items, &client, now()),
+        }
+        Ok(())
     }
 }
 

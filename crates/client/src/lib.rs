@@ -30,6 +30,7 @@ mod content;
 mod document;
 mod error;
 mod private_file;
+mod selection;
 mod sse;
 
 pub use client::{
@@ -48,6 +49,7 @@ pub use client::{
         error::{BindError, InvalidConfig},
         fake::FakeStore,
         source::Source,
+        subscriber::{Subscriber, SubscriberEvent},
     },
     node::{AuditOptions, FullClient},
     past::{RollbackOptions, RollbackTarget},
@@ -58,7 +60,9 @@ pub use client::{
 };
 #[cfg(feature = "cluster-file")]
 pub use cluster_file::ClusterFile;
-pub use content::{Content, Selection};
+#[expect(deprecated, reason = "it was released")]
+pub use content::Content;
 pub use document::DecodeError;
 pub use error::ClientError;
+pub use selection::Selection;
 pub use types::*;

@@ -47,6 +47,7 @@ const NOT_FORWARDED: [HeaderName; 7] =
 pub struct Node {
     /// The address of its API, with a slash at the end.
     pub base: Url,
+    /// Convert a `reqwest::Client` with `into`.
     pub http: Transport,
     /// The value of `Authorization`. `None` if the connection authenticates the user.
     pub authorization: Option<HeaderValue>,

@@ -15,7 +15,7 @@ const MAX_PREFIX_BYTES: usize = 2_000;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChangesQuery {
     /// At least one, without a leading or final slash.
-    prefixes: Vec<String>,
+    pub(super) prefixes: Vec<String>,
     pub(super) values: bool,
     pub(super) after: Option<String>,
     /// Set for the stream of a live copy.

@@ -3,9 +3,10 @@
 //! After a failure, the stream continues from its cursor on the fittest node of the same store. A node that is cut off is
 //! used until there is a better one.
 
+mod copying;
 mod held;
 pub(crate) mod listing;
-mod read;
+pub(crate) mod read;
 mod rotation;
 
 use std::fmt;
@@ -25,8 +26,8 @@ use super::servers::{SECOND, Servers};
 use super::watch::Received;
 use super::watch::copying::{Opening, Preferences, Start};
 use crate::{
-    ChangesQuery, ClientError, Endpoint, Endpoints, ErrorClass, FullChange, Selection, Watch,
-    WatchUpdate,
+    ChangesQuery, ClientError, Endpoint, Endpoints, ErrorClass, ErrorCode, FullChange, Selection,
+    Watch, WatchUpdate,
 };
 
 /// The time of three heartbeats.
@@ -60,8 +61,7 @@ pub struct Follow {
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum FollowEvent {
-    /// The stream is open on this node, so reads from now on miss no change. A [`Content`](crate::Content) has to
-    /// [note that](crate::Content::note_reconnect).
+    /// The stream is open on this node, so reads from now on miss no change.
     Connected(Endpoint),
     /// The node has sent an update.
     Update(WatchUpdate),
@@ -170,7 +170,7 @@ impl Follow {
         self.is_starting = false;
     }
 
-    /// Waits for the next update. The wait can be dropped and loses nothing.
+    /// Waits for the next update, and logs each outage once. The wait can be dropped and loses nothing.
     ///
     /// # Errors
     /// Only if a node refuses the stream, for example for a revoked token.
@@ -179,6 +179,16 @@ impl Follow {
             match self.next_event().await {
                 FollowEvent::Update(update) => return Ok(update),
                 FollowEvent::Failed(error) if self.is_refused(&error) => return Err(error),
+                // The first attempt to connect again has failed too.
+                FollowEvent::Failed(error) if self.failures() == 2 => {
+                    let query =
+                        self.query.as_ref().or(self.watch.as_ref().map(|watch| &watch.query));
+                    let prefixes = query.map(|query| query.prefixes.join(", ")).unwrap_or_default();
+                    log::warn!(
+                        "the watch of {prefixes:?} is interrupted: {}",
+                        with_root_cause(&error)
+                    );
+                }
                 _ => {}
             }
         }
@@ -279,33 +289,6 @@ impl Follow {
         self.client.sessions.clear();
     }
 
-    /// How the present connection has begun, if there is one.
-    pub(super) fn opening(&self) -> Option<Opening> {
-        self.connection.as_ref().and(self.watch.as_ref()).map(|watch| watch.opening)
-    }
-
-    /// The last time that the stream of a live copy had from a node, continued with the monotonic clock.
-    pub(super) fn node_time(&self) -> Option<Duration> {
-        let (time, received_at) = self.watch.as_ref()?.node_time?;
-        Some(Duration::from_millis(time).saturating_add(received_at.elapsed()))
-    }
-
-    /// Makes the stream of a live copy list all keys again, on a new connection to the same node.
-    pub(super) fn reload(&mut self) {
-        if let Some(watch) = &mut self.watch {
-            watch.start_over();
-        }
-        self.disconnect();
-    }
-
-    /// Continues the stream of a live copy after a load.
-    pub(super) fn finish_load(&mut self) {
-        self.finish_start();
-        if self.watch.as_mut().is_some_and(Watch::rewind) {
-            self.disconnect();
-        }
-    }
-
     async fn receive(&mut self) -> Result<Option<Received<FollowEvent>>, ClientError> {
         let Some(connection) = &mut self.connection else { return Ok(None) };
         if connection.cut_off.is_some() && connection.search.is_none() {
@@ -349,6 +332,7 @@ impl Follow {
         let session = self.client.session().filter(|_| self.is_starting).unwrap_or_default();
         let Some(node) = self.rotation.choose(&session).await? else {
             self.forget_session();
+            self.keep_store(false);
             return Ok(Some(FollowEvent::StoreReplaced));
         };
         let client = self.client_of(&node);
@@ -369,7 +353,10 @@ impl Follow {
             self.watch = Some(client.watch_with(query).await?);
             self.query = None;
         } else if let Some(watch) = &mut self.watch {
-            watch.reconnect_to(client).await?;
+            watch.reconnect_to(client).await.map_err(|error| match error.code() {
+                Some(ErrorCode::CursorUnknown) => retry::other_store(name),
+                _ => error,
+            })?;
         }
         let Some(watch) = &mut self.watch else { return Ok(()) };
         // A node that lacks a part of the session and does not know the cursor either has a store that was restored or founded

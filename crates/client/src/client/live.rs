@@ -1,6 +1,7 @@
 //! A local copy of a prefix.
 //!
-//! A follower feeds the stream to a replica, which has the rules. [`Live`] reads the replica, and a binding converts it.
+//! A follower feeds the stream to a replica, which has the rules. [`Live`] reads the replica, a binding converts it, and a
+//! subscriber leaves it to programs that report outages in their own way.
 
 mod binder;
 pub(crate) mod bound;
@@ -12,7 +13,9 @@ mod replica;
 pub(crate) mod source;
 mod start;
 mod state;
+pub(crate) mod subscriber;
 mod tasks;
+mod updates;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;

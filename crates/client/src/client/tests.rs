@@ -668,3 +668,15 @@ async fn the_page_of_another_server_says_nothing_about_a_key() {
         assert_eq!(client.head("a").await.expect_err("no node").status(), Some(status));
     }
 }
+
+#[tokio::test]
+async fn a_raw_read_takes_a_web_page_for_a_value_only_if_it_has_a_version() {
+    let (server, client) = server().await;
+    let page = ResponseTemplate::new(200).set_body_raw("<p>", "text/html");
+    let value = page.clone().append_header("etag", format!("W/\"{UUID}\""));
+    Mock::given(path("/kv/value")).respond_with(value).mount(&server).await;
+    Mock::given(path("/kv/page")).respond_with(page).mount(&server).await;
+    assert_eq!(client.get_raw("value").await.expect("a value").data, "<p>");
+    let error = client.get_raw("page").await.expect_err("no value").to_string();
+    assert!(error.contains("a web page"), "{error}");
+}

@@ -126,6 +126,9 @@ impl Client {
         let mut url = self.key_url(key)?;
         url.set_query(Some("raw"));
         let response = self.send(self.request(Method::GET, url)).await?;
+        if is_page(&response) {
+            return Err(failure(response).await);
+        }
         let head = head(response.headers());
         let content_type = content_type(&response).unwrap_or(JSON_CONTENT_TYPE).to_owned();
         Ok(Raw { head, content_type, data: read_body(response).await? })
@@ -371,10 +374,12 @@ fn explain_older_node(mut error: ClientError) -> ClientError {
     error
 }
 
-fn head(headers: &HeaderMap) -> Head {
+/// A proxy that compresses a response makes its `ETag` weak.
+pub(super) fn head(headers: &HeaderMap) -> Head {
     let text = |name: HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
     Head {
-        uuid: text(ETAG).and_then(|tag| tag.trim_matches('"').parse().ok()),
+        uuid: text(ETAG)
+            .and_then(|tag| tag.trim_start_matches("W/").trim_matches('"').parse().ok()),
         last_modified: text(LAST_MODIFIED).map(str::to_owned),
     }
 }

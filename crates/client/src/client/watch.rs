@@ -12,7 +12,7 @@ use reqwest::{Method, Response, Url, header::ACCEPT};
 use serde::Deserialize;
 use tokio::time::{Instant, timeout_at};
 
-use self::copying::{Mark, Opening, Start};
+use self::copying::{Mark, Opening, Standing, Start};
 use self::shown::{Novelty, Shown};
 use super::{Client, add_parameter, content_type, seconds, via};
 use crate::transport::Via;
@@ -75,7 +75,7 @@ pub(super) enum Received<T> {
 /// skipped, until a [`WatchEvent::Reset`].
 pub struct Watch {
     client: Client,
-    query: ChangesQuery,
+    pub(super) query: ChangesQuery,
     url: Url,
     cursor: Option<String>,
     parser: Parser,
@@ -87,6 +87,7 @@ pub struct Watch {
     /// Whether the end of the last chunk has yet to be marked.
     is_reading: bool,
     pub(super) opening: Opening,
+    pub(super) standing: Standing,
     /// The last time that a node has sent, in Unix milliseconds, and when it arrived.
     pub(super) node_time: Option<(u64, Instant)>,
     /// The age that an edge has reported for the keys on this connection, and when that arrived.
@@ -127,6 +128,7 @@ impl Client {
             waiting_since: None,
             is_reading: false,
             opening: Opening::default(),
+            standing: Standing::default(),
             node_time: None,
             stale: None,
             via: None,
@@ -216,6 +218,7 @@ impl Watch {
         let heartbeat = seconds(&response, HEARTBEAT_HEADER);
         self.max_silence = heartbeat.map(|interval| interval * MISSED_HEARTBEATS);
         (self.waiting_since, self.is_reading, self.stale) = (None, false, None);
+        self.standing = Standing::of(response.headers());
         let lists_all = self.is_at_start();
         if let Some(preferences) = &mut self.query.copying {
             self.opening = preferences.open(response.headers(), lists_all);
@@ -249,20 +252,16 @@ impl Watch {
         self.reconnect().await
     }
 
-    /// Closes the stream of a live copy. The next connection lists all keys again.
-    pub(super) fn start_over(&mut self) {
-        let position = self.position().map(str::to_owned);
-        if let Some(preferences) = &mut self.query.copying {
-            preferences.reload = position;
-        }
-        (self.chunks, self.cursor) = (stream::empty().boxed(), Some(ChangesQuery::START.into()));
+    /// Closes the stream. The next connection begins after this cursor, or with the next change.
+    pub(super) fn seek(&mut self, cursor: Option<String>) {
+        (self.chunks, self.cursor) = (stream::empty().boxed(), cursor);
     }
 
     /// Closes the stream after a reload at a node of 0.2, and returns whether that was one. The next connection continues
     /// from the cursor before it.
     pub(super) fn rewind(&mut self) -> bool {
         let Some(cursor) = self.take_rewind() else { return false };
-        (self.chunks, self.cursor) = (stream::empty().boxed(), Some(cursor));
+        self.seek(Some(cursor));
         true
     }
 
@@ -327,13 +326,12 @@ impl Watch {
     /// The next complete update in the buffer. Skips events with unknown names, which newer nodes may send.
     fn parse(&mut self) -> Result<Option<Received<WatchUpdate>>, String> {
         while let Some(event) = self.parser.pop().map_err(|error| error.to_string())? {
-            if let Some(preferences) = &mut self.query.copying
+            self.standing.note(&event).map_err(|error| error.to_string())?;
+            if let Some(preferences) = &self.query.copying
                 && let Some((mut mark, now)) =
                     Mark::decode(&event).map_err(|error| error.to_string())?
             {
                 if let Mark::CaughtUp { is_behind, .. } = &mut mark {
-                    // A copy that has its content must not lose it silently together with a scope.
-                    preferences.is_strict = !preferences.only_settles;
                     // A node of 0.2 does not report this.
                     *is_behind |= preferences.rewind.is_some()
                         && (self.client.is_behind() || self.client.cut_off().is_some());
@@ -402,7 +400,7 @@ impl Watch {
     }
 }
 
-fn is_invalid_request(error: &ClientError) -> bool {
+pub(super) fn is_invalid_request(error: &ClientError) -> bool {
     error.problem().is_some_and(|problem| problem.status == 400 && problem.kind != SESSION_INVALID)
 }
 

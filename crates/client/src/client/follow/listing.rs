@@ -11,25 +11,25 @@ use serde::Deserialize;
 use tokio::time::{Instant, sleep};
 
 use crate::client::add_parameter;
-use crate::client::watch::copying::{Preferences, SETTLE};
+use crate::client::watch::copying::Preferences;
 use crate::{
-    ChangeOp, ChangesQuery, Client, ClientError, Content, ErrorCode, FullChange, SESSION_INVALID,
-    Selection, Value,
+    ChangeOp, ChangesQuery, Client, ClientError, ErrorCode, FullChange, SESSION_INVALID, Selection,
+    Value,
 };
 
 /// The most changes that a node returns on a page.
 const PAGE: u32 = 1_000;
 /// How often to ask a node that has no proof yet.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// A node finds a large prefix by reading its whole store, of which each page passes 10,000 keys.
+/// A node before 0.4 finds a large prefix by reading its whole store, of which each page passes 10,000 keys.
 const MAX_PAGES: usize = 100;
 /// A request has the keys below single keys too, and those beside them if it cannot name them all.
-const MAX_UNSELECTED: usize = 10_000;
+pub(in crate::client) const MAX_UNSELECTED: usize = 10_000;
 
-/// One read of the selection of a [`Content`]. Call [`Self::advance`] until it ends, and then [`Content::merge_listing`].
+/// One read of a selection. Call [`Self::advance`] until it ends.
 #[derive(Debug)]
 pub struct Listing {
-    selection: Selection,
+    pub(super) selection: Selection,
     query: ChangesQuery,
     /// The last change of each selected key.
     pub(crate) changes: BTreeMap<String, FullChange>,
@@ -59,20 +59,20 @@ struct Page {
     next: Option<String>,
     /// Nodes of 0.2 do not report this.
     whole: Option<bool>,
+    #[serde(default)]
+    behind: bool,
     cursor: String,
 }
 
 impl Listing {
-    /// Sends no request yet. A content that is not whole anyway does not wait for a proof.
-    pub fn new(content: &Content) -> Self {
-        let selection = content.selection().clone();
-        let patience = Duration::from_secs(if content.is_whole() { SETTLE.into() } else { 0 });
+    /// `patience` is how long to wait for the node's proof.
+    pub(crate) fn of(selection: Selection, patience: Duration) -> Self {
         Self {
             query: selection.changes().after(Some(ChangesQuery::START)),
             selection,
             changes: BTreeMap::new(),
             is_whole: false,
-            patience: content.max_proof_wait.map_or(patience, |limit| patience.min(limit)),
+            patience,
             deadline: None,
             pages: 0,
             unselected: 0,
@@ -91,7 +91,7 @@ impl Listing {
             self.is_whole = true;
             return Ok(ListingProgress::Done);
         }
-        let Page { items, next, whole, cursor } = match self.read_page(client).await {
+        let Page { items, next, whole, cursor, .. } = match self.read_page(client).await {
             Err(error) if is_unsupported(&error) => return Ok(ListingProgress::Unavailable),
             page => page?,
         };
@@ -137,6 +137,23 @@ impl Listing {
             && self.changes.get(&full.change.key).is_none_or(is_later)
         {
             self.changes.insert(full.change.key.clone(), full);
+        }
+    }
+}
+
+impl Client {
+    /// Whether the node still awaits writes that a [`Subscriber`](crate::Subscriber) of these keys had at its cursor. That is
+    /// not so if they are lost for good, and nodes before 0.4 do not report it.
+    pub async fn is_behind_cursor(
+        &self,
+        selection: &Selection,
+        cursor: &str,
+    ) -> Result<bool, ClientError> {
+        let mut listing = Listing::of(selection.clone(), Duration::ZERO);
+        listing.query = listing.query.with_values(false).after(Some(cursor));
+        match listing.read_page(self).await {
+            Err(error) if is_unsupported(&error) => Ok(false),
+            page => Ok(page?.behind),
         }
     }
 }

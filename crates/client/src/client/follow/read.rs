@@ -4,8 +4,8 @@ use super::listing::{Listing, ListingProgress};
 use super::{Follow, MAX_SILENCE};
 use crate::client::retry;
 use crate::{
-    BatchItem, BatchOutcome, Client, ClientError, Content, PageOptions, Selection, Stored,
-    TreeItem, TreeOptions,
+    BatchItem, BatchOutcome, Client, ClientError, PageOptions, Selection, Stored, TreeItem,
+    TreeOptions,
 };
 
 /// Keys that are read with one request.
@@ -17,31 +17,33 @@ const ATTEMPTS: usize = 5;
 /// The status of an item that does not fit into the response to its batch.
 const TOO_LARGE: u16 = 413;
 
+/// The keys of a selection.
+pub(crate) enum Read {
+    Listed(Box<Listing>),
+    /// Without deletes, and without a proof that batches are whole.
+    Items(Vec<TreeItem>),
+}
+
 impl Follow {
-    /// Reads the selection of `content` with a [`Listing`], and merges it. `now` returns the time in Unix milliseconds.
-    ///
-    /// # Errors
-    /// There is no connection, or it has ended with this error.
-    pub async fn read_into(
+    /// Completes a listing, or reads its keys in another way. Also returns the client, which knows the state of its node.
+    pub(crate) async fn read_selection(
         &mut self,
-        content: &mut Content,
-        now: fn() -> u64,
-    ) -> Result<(), ClientError> {
-        let (mut client, mut listing) = (self.reader()?, Listing::new(content));
-        loop {
+        mut listing: Listing,
+    ) -> Result<(Read, Client), ClientError> {
+        let mut client = self.reader()?;
+        let read = loop {
             match self.request(listing.advance(&client)).await? {
                 // Otherwise, each page would wait for the session.
                 ListingProgress::More if client.is_behind() => client = client.with_session_wait(0),
                 ListingProgress::More => {}
-                ListingProgress::Done => break content.merge_listing(listing, &client, now()),
+                ListingProgress::Done => break Read::Listed(listing.into()),
                 ListingProgress::Unavailable => {
-                    let items = self.read_one_state(&client, content.selection()).await?;
-                    break content.merge_items(items, &client, now());
+                    break Read::Items(self.read_one_state(&client, &listing.selection).await?);
                 }
             }
-        }
+        };
         self.note_read(&client);
-        Ok(())
+        Ok((read, client))
     }
 
     /// A single response is one state of the node. If several are needed, they are read until two results in a row are equal:

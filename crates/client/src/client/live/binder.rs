@@ -87,6 +87,13 @@ impl Conversion {
         }
         let content = starting.shared().read().snapshot();
         let revision = content.revision;
+        if content.is_emptied {
+            if let Ok(saved @ Valid { content: Some(_), .. }) = self.fallback(starting).await {
+                starting.shared().update(|state| state.reject(self.emptied()));
+                return Ok((saved, revision));
+            }
+            starting.shared().update(|state| state.replica.is_emptied = false);
+        }
         let invalid = match self.convert(Some(content)).await {
             Ok(mut valid) => {
                 starting.shared().update(|state| valid.content.take().map(|it| state.accept(it)));
@@ -166,6 +173,10 @@ impl Conversion {
         result.map_err(|error| self.invalid(&error))
     }
 
+    fn emptied(&self) -> InvalidConfig {
+        self.invalid(&DecodeError::new("it has had no keys since a reset"))
+    }
+
     fn invalid(&self, error: &DecodeError) -> InvalidConfig {
         InvalidConfig::new(&self.key, error)
     }
@@ -204,8 +215,7 @@ impl<T: DeserializeOwned + Send + Sync + 'static> Binder<T> {
     /// `None` if the document is that of the current value.
     fn new_value(&mut self, content: &Snapshot) -> Result<Option<T>, InvalidConfig> {
         if content.is_emptied {
-            let error = DecodeError::new("it has had no keys since a reset");
-            return Err(self.conversion.invalid(&error));
+            return Err(self.conversion.emptied());
         }
         let (document, stored) = self.conversion.document(&content.items)?;
         if document == self.document {

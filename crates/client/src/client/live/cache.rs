@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use tokio::{fs, task::spawn_blocking, time::timeout};
 
 use super::now;
@@ -21,6 +21,7 @@ use crate::{TreeItem, private_file};
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// A copy that is older, in milliseconds, may be the one that lags.
 const MAX_AGE: u64 = 3000;
+const MAX_CURSOR_BYTES: usize = 4096;
 
 /// The timestamps of values by their keys.
 type Stamps = BTreeMap<String, u64>;
@@ -37,10 +38,13 @@ pub(super) struct Cache {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Saved<T> {
-    prefix: String,
-    current_at: u64,
-    items: Vec<T>,
+pub(super) struct Saved<T> {
+    pub(super) prefix: String,
+    pub(super) current_at: u64,
+    /// The position of the stream at which it had these items. Libraries before 0.4 do not save it.
+    #[serde(default, deserialize_with = "cursor", skip_serializing_if = "Option::is_none")]
+    pub(super) cursor: Option<String>,
+    pub(super) items: Vec<T>,
 }
 
 impl Cache {
@@ -51,8 +55,8 @@ impl Cache {
     /// Returns whether there was a usable file.
     pub(super) async fn load(&self) -> bool {
         match self.read().await {
-            Ok(Saved { items, current_at, .. }) => {
-                self.shared.update(|state| state.restore(items, current_at, now()));
+            Ok(saved) => {
+                self.shared.update(|state| state.restore(saved, now()));
                 return true;
             }
             // The attempt to write reports a folder that cannot exist.
@@ -89,12 +93,12 @@ impl Cache {
     pub(super) async fn save(&mut self) {
         let take =
             |state: &mut State| std::mem::take(&mut state.is_unsaved).then(|| state.to_save());
-        let Some((items, current_at)) = self.shared.update(take).flatten() else { return };
-        let own = Some(stamps(items.iter().map(Arc::as_ref)));
+        let Some(saved) = self.shared.update(take).flatten() else { return };
+        let own = Some(stamps(saved.items.iter().map(Arc::as_ref)));
         if own != self.written {
             (self.written, self.check_interval) = (own, CHECK_INTERVAL);
         }
-        let (file, saved) = (self.file.clone(), Saved { prefix: self.prefix(), current_at, items });
+        let file = self.file.clone();
         let written = spawn_blocking(move || write(&file, saved)).await;
         match written.unwrap_or_else(|error| Err(error.into())) {
             Ok(()) => self.shared.update(|state| state.cache_error = None),
@@ -150,6 +154,15 @@ impl Cache {
     }
 }
 
+/// Ignores what a header could not carry, since the items are still of use.
+fn cursor<'de, D: Deserializer<'de>>(member: D) -> Result<Option<String>, D::Error> {
+    let is_valid = |text: &&str| {
+        (1..=MAX_CURSOR_BYTES).contains(&text.len())
+            && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+    };
+    Ok(serde_json::Value::deserialize(member)?.as_str().filter(is_valid).map(str::to_owned))
+}
+
 fn stamps<'a>(items: impl Iterator<Item = &'a TreeItem>) -> Stamps {
     items.map(|item| (item.key.clone(), item.timestamp)).collect()
 }
@@ -159,7 +172,10 @@ fn is_behind(found: &Stamps, own: &Stamps) -> bool {
     found != own && own.iter().all(|(key, stamp)| found.get(key) <= Some(stamp))
 }
 
-fn write(file: &Path, Saved { prefix, current_at, items }: Saved<Arc<TreeItem>>) -> io::Result<()> {
+fn write(
+    file: &Path,
+    Saved { prefix, current_at, cursor, items }: Saved<Arc<TreeItem>>,
+) -> io::Result<()> {
     if let Some(folder) = file.parent() {
         let mut builder = DirBuilder::new();
         #[cfg(unix)]
@@ -167,5 +183,5 @@ fn write(file: &Path, Saved { prefix, current_at, items }: Saved<Arc<TreeItem>>)
         builder.recursive(true).create(folder)?;
     }
     let items: Vec<&TreeItem> = items.iter().map(Arc::as_ref).collect();
-    private_file::replace(file, &serde_json::to_vec(&Saved { prefix, current_at, items })?)
+    private_file::replace(file, &serde_json::to_vec(&Saved { prefix, current_at, cursor, items })?)
 }

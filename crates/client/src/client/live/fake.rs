@@ -18,7 +18,8 @@ use crate::{
 };
 
 /// There are no heartbeats, so a copy counts as current until the end of time.
-const ALWAYS: Moment = Moment { now: u64::MAX, node_now: u64::MAX, cut_off: None, stale: None };
+const ALWAYS: Moment<'_> =
+    Moment { now: u64::MAX, node_now: u64::MAX, cut_off: None, stale: None, cursor: None };
 
 /// A store for unit tests, which needs no node, no settings and no runtime. When a change returns, all copies and bindings
 /// have it. They ignore their cache files. Clones share the content.

@@ -1,158 +1,287 @@
-//! The task that feeds a copy with its stream, and decides when to reload.
+//! Feeds a replica with a stream, and decides when and how to load all keys.
 
 use std::time::Duration;
 
-use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
+use uuid::Uuid;
 
-use super::replica::{Input, Moment, RELOAD_SOON};
-use super::state::{Kind, Shared};
+use super::replica::{Effects, Freshness, Input, Moment, RELOAD_SOON, Replica};
 use super::{millis, now};
+use crate::client::follow::listing::MAX_UNSELECTED;
+use crate::client::follow::read::Read;
 use crate::client::retry;
 use crate::client::servers::SECOND;
-use crate::client::watch::{Received, copying::Preferences};
-use crate::{ChangeOp, ChangesQuery, Client, ClientError, Follow, FollowEvent, WatchUpdate};
+use crate::client::watch::Received;
+use crate::client::watch::copying::SETTLE;
+use crate::{
+    Change, ChangeOp, ChangesQuery, ClientError, Follow, FollowEvent, FullChange, Listing,
+    Selection, TreeItem, WatchUpdate,
+};
 
 /// How long the stream may wait for the read that extends the session.
 const SESSION_PATIENCE: Duration = Duration::from_secs(2);
+/// Behind a load balancer, a read may get to a node that lacks a write which the stream has passed.
+const REREAD_INTERVAL: Duration = Duration::from_mins(1);
+/// The time in which the changes of one commit arrive, so that they cause one read.
+const COMMIT_TIME: Duration = Duration::from_millis(100);
 
-/// Receives the outcome of the first load.
-pub(super) type Started = oneshot::Sender<Result<(), ClientError>>;
+/// The owner of a replica, which may share it with other tasks.
+pub(super) trait Holder {
+    fn apply(&mut self, input: Input, moment: Moment<'_>) -> Effects;
 
-pub(super) struct Follower {
-    stream: Follow,
-    shared: Shared,
-    started: Option<Started>,
-    /// Whether a forbidden prefix would have been refused so far.
-    is_strict: bool,
+    fn inspect<T>(&self, read: impl FnOnce(&Replica) -> T) -> T;
+
+    /// The time by which values expire until a node has sent its own, which one of 0.2 never does.
+    fn time_without_node() -> u64;
+}
+
+#[derive(Debug)]
+pub(super) struct Follower<H> {
+    pub(super) holder: H,
+    pub(super) loader: Loader,
+    /// The longest wait for the proof that batches are whole.
+    pub(super) proof_wait: Duration,
+    /// Requests wait for the next step, so that a step which is dropped loses nothing.
+    due: Option<Request>,
     /// Whether the session covers a value of the copy.
     is_anchored: bool,
+    was_behind: bool,
+    /// How many keys the present load has listed in vain.
+    unselected: usize,
     reload_at: Option<Instant>,
     ticked_at: Instant,
 }
 
-impl Follower {
-    pub(super) fn new(client: &Client, shared: Shared, kind: Kind, started: Started) -> Self {
-        // `live` was released with an empty copy for a forbidden prefix.
-        let is_strict = kind == Kind::Bound;
-        let query = ChangesQuery::new([shared.read().replica.prefix()]);
-        let mut query = query.with_values(true).after(Some(ChangesQuery::START));
-        query.copying = Some(Preferences { is_strict, ..Preferences::default() });
-        let mut stream = Follow::of(client);
-        stream.watch(query);
-        let (started, ticked_at) = (Some(started), Instant::now());
-        Self { stream, shared, started, is_strict, is_anchored: false, reload_at: None, ticked_at }
-    }
+/// How a copy gets all of its keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Loader {
+    Stream,
+    /// The stream has only the changes. A node of 0.1 cannot list keys in it, and for a few keys among many that is wasteful.
+    Requests,
+    /// There is no stream. Unlike that, requests pass a proxy that buffers, and extend the session.
+    RequestsOnly,
+}
 
-    pub(super) async fn run(mut self) {
-        loop {
-            match self.stream.step().await.map_or(Ok(None), |received| self.input(received)) {
-                Ok(Some(input)) => self.apply(input).await,
-                Ok(None) => {}
-                Err(error) => self.fail(error),
-            }
-            if self.ticked_at.elapsed() >= SECOND {
-                self.ticked_at = Instant::now();
-                self.apply(Input::Tick).await;
-            }
-            if self.reload_at.is_some_and(|at| at <= Instant::now()) && self.may_reload() {
-                self.reload_at = None;
-                self.stream.reload();
-            }
+#[derive(Clone, Copy, Debug)]
+enum Request {
+    Load,
+    Anchor,
+}
+
+/// What has happened in a step. The event is never a change.
+#[derive(Default)]
+pub(super) struct Step {
+    pub(super) event: Option<FollowEvent>,
+    pub(super) effects: Effects,
+}
+
+impl<H: Holder> Follower<H> {
+    pub(super) fn new(holder: H, loader: Loader) -> Self {
+        Self {
+            holder,
+            loader,
+            proof_wait: SECOND * SETTLE,
+            due: None,
+            is_anchored: false,
+            was_behind: false,
+            unselected: 0,
+            reload_at: None,
+            ticked_at: Instant::now(),
         }
     }
 
-    fn input(&mut self, received: Received<FollowEvent>) -> Result<Option<Input>, ClientError> {
-        let update = match received {
-            Received::Mark(mark) => return Ok(Some(Input::Mark(mark))),
-            Received::Event(FollowEvent::Update(update)) => update,
-            Received::Event(FollowEvent::Failed(error)) => return Err(error),
-            Received::Event(_) => return Ok(self.stream.opening().map(Input::Opened)),
-        };
-        Ok(match update {
-            WatchUpdate::Change(full)
-                if full.change.op == ChangeOp::Put && full.value.is_none() =>
-            {
-                // The stream has passed the change, so only a reload can still deliver it.
-                self.stream.reload();
-                let detail = "the node has sent a change without its value".to_owned();
-                return Err(self.stream.leave(retry::unavailable(detail)));
-            }
-            WatchUpdate::Change(full) => Some(Input::Change(full)),
-            WatchUpdate::Reset(_) => {
-                // The session may have writes that are lost.
-                if self.shared.read().replica.is_loaded() {
-                    self.stream.forget_session();
-                }
-                Some(Input::Reset)
-            }
-            _ => None,
-        })
-    }
-
-    async fn apply(&mut self, input: Input) {
-        let node_now = self.stream.node_time().map_or_else(now, millis);
-        let moment = Moment {
-            now: now(),
-            node_now,
-            cut_off: self.stream.cut_off(),
-            stale: self.stream.stale(),
-        };
-        let effects = self.shared.update(|state| state.apply(input, moment));
-        if effects.has_loaded || !(self.is_anchored || effects.changed.is_empty()) {
-            self.anchor_session().await;
+    /// Begins to load all keys, for the first time or again.
+    pub(super) fn load(&mut self, stream: &mut Follow) {
+        (self.reload_at, self.unselected) = (None, 0);
+        if self.holder.inspect(|replica| *replica.selection() == Selection::default()) {
+            return;
         }
-        if effects.has_loaded {
-            self.finish_load();
-        }
-        if let Some(pause) = effects.reload_within {
-            self.reload_within(pause);
+        let position = self
+            .holder
+            .inspect(|replica| stream.position().or(replica.cursor()).map(str::to_owned));
+        self.due = (self.loader != Loader::Stream).then_some(Request::Load);
+        match self.loader {
+            Loader::Stream => self.open(stream, Some(ChangesQuery::START), position),
+            Loader::Requests => self.open(stream, position.as_deref(), None),
+            Loader::RequestsOnly => {}
         }
     }
 
-    /// Sessions do not cover events. Without a read of the newest value, the stream would take a node that was emptied or
-    /// restored for one of its own store. A failure is left to the stream, and the next load tries again.
-    async fn anchor_session(&mut self) {
-        self.is_anchored = false;
-        let items = || {
-            self.shared.read().replica.items().values().max_by_key(|item| item.timestamp).cloned()
-        };
-        let (Some(newest), Some(client)) = (items(), self.stream.client()) else { return };
-        drop(timeout(SESSION_PATIENCE, client.get(&newest.key)).await);
-        self.is_anchored = true;
+    /// Ends a load by the stream, and uses requests from now on.
+    pub(super) fn load_by_requests(&mut self, stream: &mut Follow) {
+        (self.loader, self.due) = (Loader::Requests, Some(Request::Load));
+        self.open(stream, None, None);
     }
 
-    fn finish_load(&mut self) {
-        self.stream.finish_load();
-        self.reload_at = None;
-        // Only a strict request shows whether the content is empty because it is forbidden.
-        let was_strict = std::mem::replace(&mut self.is_strict, true);
-        if !was_strict && self.shared.read().replica.items().is_empty() {
-            self.reload_within(RELOAD_SOON);
-        }
-        if let Some(started) = self.started.take() {
-            drop(started.send(Ok(())));
-        }
-    }
-
-    fn reload_within(&mut self, pause: Duration) {
+    pub(super) fn reload_within(&mut self, pause: Duration) {
         let at = Instant::now() + pause;
         self.reload_at = Some(self.reload_at.map_or(at, |planned| planned.min(at)));
     }
 
-    fn may_reload(&self) -> bool {
-        self.stream.opening().is_some() && !self.shared.read().replica.is_loading()
+    /// Sends a request that is due, or waits up to a second for an event.
+    pub(super) async fn step(&mut self, stream: &mut Follow) -> Step {
+        if self.ticked_at.elapsed() >= SECOND {
+            self.ticked_at = Instant::now();
+            return self.apply(Input::Tick, stream);
+        }
+        let may_reload =
+            || self.loader != Loader::Stream || !self.holder.inspect(Replica::is_loading);
+        if self.reload_at.is_some_and(|at| at <= Instant::now())
+            && stream.opening().is_some()
+            && may_reload()
+        {
+            self.load(stream);
+        }
+        let step = match self.due.filter(|_| stream.client().is_some()) {
+            Some(Request::Load) => Box::pin(self.read(stream)).await,
+            Some(Request::Anchor) => {
+                self.anchor_session(stream).await;
+                Ok(Step::default())
+            }
+            None => match stream.step().await {
+                Some(Received::Mark(mark)) => Ok(self.apply(Input::Mark(mark), stream)),
+                Some(Received::Event(FollowEvent::Update(WatchUpdate::Change(full)))) => {
+                    self.change(full, stream)
+                }
+                Some(Received::Event(event)) => Ok(self.note(event, stream)),
+                None => Ok(Step::default()),
+            },
+        };
+        step.unwrap_or_else(|error| Step {
+            event: Some(FollowEvent::Failed(error)),
+            ..Step::default()
+        })
     }
 
-    /// A refusal fails the start, unless that has ended without a node.
-    fn fail(&mut self, error: ClientError) {
-        let is_refused = self.stream.is_refused(&error);
-        let unreported = match self.started.take_if(|_| is_refused) {
-            Some(started) => started.send(Err(error)).err().and_then(Result::err),
-            None => Some(error),
+    fn open(&self, stream: &mut Follow, after: Option<&str>, reload: Option<String>) {
+        let preferences = stream
+            .reopen(self.holder.inspect(|replica| replica.selection().changes()).after(after));
+        preferences.rewind.take_if(|_| reload.is_none());
+        preferences.reload = reload;
+        preferences.is_saved = self.holder.inspect(Replica::is_saved);
+        preferences.settle = self.proof_wait.as_secs().max(1).try_into().ok();
+        preferences.keeps_store.get_or_insert(false);
+    }
+
+    fn note(&mut self, event: FollowEvent, stream: &mut Follow) -> Step {
+        let input = match &event {
+            FollowEvent::Connected(_) => stream.opening().map(Input::Opened),
+            FollowEvent::Update(WatchUpdate::Reset(_)) => {
+                if self.loader == Loader::Requests {
+                    self.load_by_requests(stream);
+                } else if self.holder.inspect(Replica::is_loaded) {
+                    // The session may have writes that are lost.
+                    stream.forget_session();
+                }
+                Some(Input::Reset { has_only_purged: stream.standing().has_only_purged })
+            }
+            _ => None,
         };
-        if let Some(error) = unreported {
-            self.shared.update(|state| state.fail(error.into()));
+        Step {
+            event: Some(event),
+            ..input.map(|input| self.apply(input, stream)).unwrap_or_default()
         }
+    }
+
+    fn change(&mut self, full: FullChange, stream: &mut Follow) -> Result<Step, ClientError> {
+        let Change { op, key, .. } = &full.change;
+        let is_selected = |keys: &Selection| {
+            keys.has_key(key) || *op == ChangeOp::Metadata && keys.has_below(key)
+        };
+        if !self.holder.inspect(|replica| is_selected(replica.selection())) {
+            self.unselected += usize::from(self.holder.inspect(Replica::is_loading));
+            if self.unselected > MAX_UNSELECTED && self.loader == Loader::Stream {
+                self.load_by_requests(stream);
+            }
+        } else if *op != ChangeOp::Put || full.value.is_some() {
+            return Ok(self.apply(Input::Change(full), stream));
+        } else if self.loader == Loader::Requests {
+            self.reload_within(COMMIT_TIME);
+        } else {
+            // The stream has passed the change, so only a reload can still deliver it.
+            self.load(stream);
+            let detail = "the node has sent a change without its value".to_owned();
+            return Err(stream.leave(retry::unavailable(detail)));
+        }
+        Ok(Step::default())
+    }
+
+    async fn read(&mut self, stream: &mut Follow) -> Result<Step, ClientError> {
+        let selection = self.holder.inspect(|replica| replica.selection().clone());
+        let has_waited =
+            self.holder.inspect(|replica| replica.freshness == Some(Freshness::Lagging));
+        let patience = if has_waited { Duration::ZERO } else { self.proof_wait };
+        let (read, client) = stream.read_selection(Listing::of(selection, patience)).await?;
+        let (is_whole, changes) = match read {
+            Read::Listed(listing) => (listing.is_whole, listing.changes.into_values().collect()),
+            Read::Items(items) => (true, items.into_iter().map(as_change).collect()),
+        };
+        self.due = None;
+        let is_behind = client.is_behind() || stream.standing().is_behind;
+        let step = self.apply(Input::Read { changes, is_behind, is_whole }, stream);
+        self.reload_within(if step.effects.has_loaded { REREAD_INTERVAL } else { RELOAD_SOON });
+        Ok(step)
+    }
+
+    fn apply(&mut self, input: Input, stream: &mut Follow) -> Step {
+        let moment = Moment {
+            now: now(),
+            node_now: stream.node_time().map_or_else(H::time_without_node, millis),
+            cut_off: stream.cut_off(),
+            stale: stream.stale(),
+            cursor: stream.position(),
+        };
+        let (effects, standing) = (self.holder.apply(input, moment), stream.standing());
+        if effects.rewinds {
+            let cursor = self.holder.inspect(|replica| replica.cursor().map(str::to_owned));
+            self.open(stream, cursor.as_deref(), None);
+        }
+        if effects.has_loaded {
+            stream.finish_load();
+            (self.reload_at, self.is_anchored, self.unselected) = (None, false, 0);
+        }
+        let has_news = effects.has_loaded || !effects.changed.is_empty();
+        if has_news
+            && !self.is_anchored
+            && !standing.recognizes_stores
+            && self.loader == Loader::Stream
+        {
+            self.due = Some(Request::Anchor);
+        }
+        if let Some(pause) = effects.reload_within {
+            self.reload_within(pause);
+        }
+        // The last load could drop nothing, and now the node has caught up.
+        if std::mem::replace(&mut self.was_behind, standing.is_behind)
+            && !standing.is_behind
+            && self
+                .holder
+                .inspect(|replica| replica.is_saved() || !replica.newer_than_node().is_empty())
+        {
+            self.reload_within(RELOAD_SOON);
+        }
+        Step { event: None, effects }
+    }
+
+    /// A node before 0.4 recognizes another store only by the session, which does not cover events. So this reads the newest
+    /// value. A failure is left to the stream, and the next load tries again.
+    async fn anchor_session(&mut self, stream: &mut Follow) {
+        let newest = self
+            .holder
+            .inspect(|replica| replica.items().values().max_by_key(|item| item.timestamp).cloned());
+        if let (Some(newest), Some(client)) = (newest, stream.client()) {
+            drop(timeout(SESSION_PATIENCE, client.get(&newest.key)).await);
+            self.is_anchored = true;
+        }
+        self.due = None;
+    }
+}
+
+fn as_change(TreeItem { key, uuid, timestamp, expires, value }: TreeItem) -> FullChange {
+    let (op, origin, cursor) = (ChangeOp::Put, Uuid::nil(), String::new());
+    FullChange {
+        change: Change { op, key, uuid, timestamp, origin, expires, cursor },
+        order: None,
+        value: Some(value),
     }
 }

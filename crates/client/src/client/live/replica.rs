@@ -1,34 +1,35 @@
 //! The content of a copy, and the rules by which a stream changes it. It has no I/O and no clock.
 
+mod load;
 mod orders;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
+use self::load::{Basis, History, Hold, Load};
 use self::orders::Orders;
-use crate::client::watch::copying::{Mark, Opening, Start};
-use crate::{ChangeOp, FullChange, TreeItem};
+use super::cache::Saved;
+use crate::client::watch::copying::{Mark, Opening};
+use crate::{ChangeOp, FullChange, Selection, TreeItem};
 
-/// A change of permissions causes no events for the keys that it reveals or hides.
-const RELOAD_INTERVAL: Duration = Duration::from_mins(10);
-/// For a node that lacks writes of the copy, and so cannot show which keys are hidden.
-const RELOAD_WHILE_BEHIND: Duration = Duration::from_mins(1);
 /// Several changes of metadata usually come together.
 pub(super) const RELOAD_SOON: Duration = Duration::from_secs(1);
-/// The milliseconds of contact after which a node that was cut off counts as caught up.
-const CATCH_UP: u64 = 20_000;
 
 /// Items by their names without the prefix. The value of the prefix itself has the empty name.
 pub(super) type Items = BTreeMap<String, Arc<TreeItem>>;
 
 #[derive(Debug, Default)]
 pub(super) struct Replica {
+    /// What the names of the items omit.
     prefix: String,
+    selection: Selection,
     /// What readers see.
     items: Items,
+    /// The position of the stream at which it had exactly these items.
+    cursor: Option<String>,
     /// The changes that readers do not see yet.
     buffer: BTreeMap<String, Option<Arc<TreeItem>>>,
     orders: Orders,
@@ -36,8 +37,12 @@ pub(super) struct Replica {
     /// does not cover those, and the present node may lack them.
     streamed: HashMap<String, bool>,
     load: Option<Load>,
-    /// Whether the items are from a node, not from a cache file.
-    is_loaded: bool,
+    basis: Basis,
+    history: History,
+    /// Whether all items are gone without a proof that they were deleted, and none has arrived since.
+    pub(super) is_emptied: bool,
+    /// The names of which the node had an older state at the last load.
+    newer: BTreeSet<String>,
     /// `None` if the node of this connection does not mark the ends of its commits. Otherwise, whether the stream has
     /// reached such an end, and no change has followed.
     is_settled: Option<bool>,
@@ -50,32 +55,23 @@ pub(super) struct Replica {
     /// Whether the cache file would have the value of the prefix itself.
     saves_own_value: bool,
     hold: Hold,
-}
-
-/// Whether the first load was held back, because its node was cut off and had older content than the cache file.
-#[derive(Debug, Default)]
-enum Hold {
-    #[default]
-    Never,
-    CutOff,
-    /// The node has contact again, and may catch up until this time.
-    Until(u64),
-}
-
-/// The node is listing all keys.
-#[derive(Debug)]
-enum Load {
-    /// The buffer replaces the items, even with older values. A node that is cut off may delay that when it is complete.
-    Replacing { is_complete: bool },
-    /// The events are ordinary changes, so no value goes back. The keys that are not listed have been hidden.
-    Merging { listed: HashSet<String> },
+    /// As of the last publication.
+    pub(super) freshness: Option<Freshness>,
 }
 
 #[derive(Debug)]
 pub(super) enum Input {
     Opened(Opening),
     Change(FullChange),
-    Reset,
+    Reset {
+        has_only_purged: bool,
+    },
+    /// All keys were read with requests.
+    Read {
+        changes: Vec<FullChange>,
+        is_behind: bool,
+        is_whole: bool,
+    },
     Mark(Mark),
     /// Time has passed.
     Tick,
@@ -83,7 +79,7 @@ pub(super) enum Input {
 
 /// The circumstances of an input.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Moment {
+pub(super) struct Moment<'a> {
     /// The time of this machine, from which the age counts, in Unix milliseconds.
     pub(super) now: u64,
     /// The time of the node as far as it is known, by which values expire.
@@ -92,6 +88,8 @@ pub(super) struct Moment {
     pub(super) cut_off: Option<Duration>,
     /// For how long the keys at an edge have not followed its hub.
     pub(super) stale: Option<Duration>,
+    /// The position of the stream.
+    pub(super) cursor: Option<&'a str>,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -103,8 +101,10 @@ pub(super) struct Effects {
     pub(super) freshness: Option<Freshness>,
     /// Whether a load has ended.
     pub(super) has_loaded: bool,
-    /// Whether that load has replaced the items, instead of being merged into them.
-    pub(super) has_replaced: bool,
+    /// Whether that load has replaced the items by none.
+    pub(super) has_emptied: bool,
+    /// Whether the stream has to continue from [`Replica::cursor`].
+    pub(super) rewinds: bool,
     /// The longest time until the next reload.
     pub(super) reload_within: Option<Duration>,
 }
@@ -119,9 +119,45 @@ pub(super) enum Freshness {
 }
 
 impl Replica {
+    /// A copy of a key and all below it.
     pub(super) fn new(prefix: &str) -> Self {
+        let mut selection = Selection::default();
+        selection.add_key(prefix);
+        selection.add_below(prefix);
         let load = Some(Load::Replacing { is_complete: false });
-        Self { prefix: prefix.to_owned(), load, ..Self::default() }
+        Self { prefix: prefix.to_owned(), selection, load, ..Self::default() }
+    }
+
+    /// Changes the keys of a copy of the root. Additional ones need a load.
+    pub(super) fn select(&mut self, selection: Selection) {
+        self.items.retain(|key, _| selection.has_key(key));
+        self.buffer.retain(|key, _| selection.has_key(key));
+        self.streamed.retain(|key, _| selection.has_key(key));
+        self.newer.retain(|key| selection.has_key(key));
+        self.orders.retain(|key| selection.has_key(key));
+        self.selection = selection;
+    }
+
+    pub(super) const fn selection(&self) -> &Selection {
+        &self.selection
+    }
+
+    pub(super) fn cursor(&self) -> Option<&str> {
+        self.cursor.as_deref()
+    }
+
+    /// Whether the items are based on a cache file whose position is known.
+    pub(super) const fn is_saved(&self) -> bool {
+        self.cursor.is_some() && matches!(self.basis, Basis::Unloaded | Basis::File)
+    }
+
+    pub(super) const fn newer_than_node(&self) -> &BTreeSet<String> {
+        &self.newer
+    }
+
+    /// Whether a node has reported that a key was deleted or has expired.
+    fn has_ended(&self, key: &str) -> bool {
+        self.name(key).is_some_and(|name| self.orders.has(name) && !self.items.contains_key(name))
     }
 
     pub(super) fn prefix(&self) -> &str {
@@ -137,7 +173,7 @@ impl Replica {
     }
 
     pub(super) const fn is_loaded(&self) -> bool {
-        self.is_loaded
+        !matches!(self.basis, Basis::Unloaded)
     }
 
     pub(super) const fn is_loading(&self) -> bool {
@@ -147,18 +183,18 @@ impl Replica {
     /// Takes the items of a cache file, until a node delivers the content.
     pub(super) fn restore(
         &mut self,
-        items: Vec<TreeItem>,
+        Saved { items, current_at, cursor, .. }: Saved<TreeItem>,
         saves_own_value: bool,
-        current_at: u64,
         now: u64,
     ) {
         let named = |item: TreeItem| Some((self.name(&item.key)?.to_owned(), Arc::new(item)));
         self.items =
             items.into_iter().filter(|item| !is_expired(item, now)).filter_map(named).collect();
         (self.current_at, self.saves_own_value) = (Some(current_at), saves_own_value);
+        self.cursor = cursor;
     }
 
-    pub(super) fn apply(&mut self, input: Input, moment: Moment) -> Effects {
+    pub(super) fn apply(&mut self, input: Input, moment: Moment<'_>) -> Effects {
         let mut effects = Effects::default();
         match input {
             Input::Opened(opening) => self.open(opening),
@@ -166,7 +202,11 @@ impl Replica {
                 self.note_metadata(full.order);
             }
             Input::Change(full) => self.change(full),
-            Input::Reset => self.start_anew(),
+            Input::Reset { has_only_purged } => self.reset(has_only_purged),
+            Input::Read { changes, is_behind, is_whole } => {
+                self.take_read(changes, is_behind);
+                self.mark(Mark::CaughtUp { is_behind, is_whole }, moment, &mut effects);
+            }
             Input::Mark(Mark::NewRights) => self.needs_reload = true,
             Input::Mark(mark) => self.mark(mark, moment, &mut effects),
             Input::Tick => self.expire(moment.node_now, &mut effects),
@@ -180,24 +220,6 @@ impl Replica {
         effects
     }
 
-    fn open(&mut self, Opening { settles, start }: Opening) {
-        self.is_settled = settles.then_some(false);
-        match (start, &self.load) {
-            (Start::Resumed, _) => {
-                self.streamed.values_mut().for_each(|is_earlier| *is_earlier = true);
-            }
-            // The orders that a merge needs are gone once a replacement has begun.
-            (Start::Fresh, _) | (Start::Reload, Some(Load::Replacing { .. })) => self.start_anew(),
-            (Start::Reload, _) => self.load = Some(Load::Merging { listed: HashSet::new() }),
-        }
-    }
-
-    fn start_anew(&mut self) {
-        (self.buffer, self.orders, self.streamed) = Default::default();
-        self.load = Some(Load::Replacing { is_complete: false });
-        self.note_settled(false);
-    }
-
     fn note_settled(&mut self, is_settled: bool) {
         self.is_settled = self.is_settled.and(Some(is_settled));
     }
@@ -209,7 +231,7 @@ impl Replica {
             Some(Load::Merging { .. } | Load::Replacing { is_complete: false })
         );
         let is_newest = order > self.newest_metadata;
-        self.needs_reload |= !is_listing || (is_newest && self.is_loaded);
+        self.needs_reload |= !is_listing || (is_newest && self.is_loaded());
         if is_newest {
             self.newest_metadata = order;
         }
@@ -218,11 +240,23 @@ impl Replica {
     fn change(&mut self, FullChange { change, order, value }: FullChange) {
         let Some(name) = self.name(&change.key).map(str::to_owned) else { return };
         self.note_settled(false);
-        if let Some(Load::Merging { listed }) = &mut self.load {
+        let shown =
+            self.items.get(&name).filter(|_| !matches!(self.load, Some(Load::Replacing { .. })));
+        // Items from a cache file or a plain read have no order, but a timestamp.
+        let is_new = shown.is_none_or(|item| item.timestamp <= change.timestamp)
+            && order.is_none_or(|order| self.orders.raise(&name, order, change.op));
+        let differs = shown.map(|item| item.uuid) != value.as_ref().map(|_| change.uuid);
+        if is_new || !differs {
+            self.newer.remove(&name);
+        }
+        if let Some(Load::Merging { listed, older }) = &mut self.load {
             listed.insert(name.clone());
             self.streamed.remove(&name);
+            older.extend(
+                (differs && !is_new && !self.buffer.contains_key(&name)).then(|| name.clone()),
+            );
         }
-        if order.is_some_and(|order| !self.orders.raise(&name, order, change.op)) {
+        if !is_new {
             return;
         }
         let (key, uuid, timestamp, expires) =
@@ -241,7 +275,7 @@ impl Replica {
         }
     }
 
-    fn mark(&mut self, mark: Mark, moment: Moment, effects: &mut Effects) {
+    fn mark(&mut self, mark: Mark, moment: Moment<'_>, effects: &mut Effects) {
         let is_whole = match mark {
             Mark::CaughtUp { is_behind, is_whole } => {
                 self.catch_up(is_behind, effects);
@@ -253,17 +287,12 @@ impl Replica {
             Mark::EndOfRead { .. } | Mark::NewRights => return,
         };
         self.note_settled(is_whole);
-        if let Some(Load::Replacing { is_complete }) = self.load {
-            if !is_complete {
-                return;
-            }
-            if self.holds_back(moment) {
-                effects.freshness = Some(Freshness::CatchingUp);
-                return;
-            }
-            self.finish_replacing(effects);
+        if !self.conclude_load(moment, effects) {
+            return;
         }
         self.publish(moment.node_now, effects);
+        // Only a node that marks the ends of its commits sends cursors that fit the items.
+        self.cursor = self.is_settled.and(moment.cursor).map(str::to_owned);
         if !is_whole {
             effects.freshness = Some(Freshness::Lagging);
         } else if self.load.is_none() {
@@ -271,70 +300,7 @@ impl Replica {
             self.current_at = Some(moment.now.saturating_sub(lag));
             effects.freshness = Some(moment.stale.map_or(Freshness::Current, |_| Freshness::Stale));
         }
-    }
-
-    fn catch_up(&mut self, is_behind: bool, effects: &mut Effects) {
-        match self.load.take() {
-            None => {}
-            Some(Load::Replacing { .. }) => self.load = Some(Load::Replacing { is_complete: true }),
-            Some(Load::Merging { .. }) if is_behind => effects.note_load(RELOAD_WHILE_BEHIND),
-            Some(Load::Merging { mut listed }) => {
-                // A node of 0.2 cannot tell that it lacks the writes that another node has delivered.
-                let is_old = self.is_settled.is_none();
-                self.streamed.retain(|name, is_earlier| {
-                    is_old && *is_earlier && self.items.contains_key(name)
-                });
-                listed.extend(self.streamed.keys().cloned());
-                self.hide_all_but(&listed);
-                effects.note_load(RELOAD_INTERVAL);
-            }
-        }
-    }
-
-    /// Forgets the orders too, since a key has the same one when it is revealed again.
-    fn hide_all_but(&mut self, listed: &HashSet<String>) {
-        let buffered = self.buffer.iter().filter(|(_, item)| item.is_some()).map(|(name, _)| name);
-        let hidden = self.items.keys().chain(buffered).filter(|name| !listed.contains(*name));
-        for name in hidden.cloned().collect::<Vec<_>>() {
-            self.orders.forget(&name);
-            self.buffer.insert(name, None);
-        }
-    }
-
-    /// A node that is cut off may lack what the copy already has, and so may one that has just regained contact.
-    fn holds_back(&mut self, Moment { node_now, cut_off, .. }: Moment) -> bool {
-        if self.is_loaded {
-            return cut_off.is_some();
-        }
-        match (cut_off, &self.hold) {
-            (Some(_), _) => self.hold = Hold::CutOff,
-            (None, Hold::CutOff) => self.hold = Hold::Until(node_now.saturating_add(CATCH_UP)),
-            (None, Hold::Until(end)) if node_now < *end => {}
-            (None, _) => return false,
-        }
-        !self.covers_cache(node_now)
-    }
-
-    /// Whether the load has each saved value or a newer one, and no key that was deleted before the file was saved.
-    fn covers_cache(&self, now: u64) -> bool {
-        let loaded = |name| self.buffer.get(name)?.as_ref().map(|item| item.timestamp);
-        let was_deleted = |(name, item): (&String, &Option<Arc<TreeItem>>)| {
-            let is_old =
-                |item: &TreeItem| Some(item.timestamp) < self.current_at && !is_expired(item, now);
-            let is_saved = self.saves_own_value || !name.is_empty();
-            is_saved && !self.items.contains_key(name) && item.as_deref().is_some_and(is_old)
-        };
-        self.items.iter().all(|(name, item)| loaded(name) >= Some(item.timestamp))
-            && !self.buffer.iter().any(was_deleted)
-    }
-
-    fn finish_replacing(&mut self, effects: &mut Effects) {
-        for name in self.items.keys() {
-            self.buffer.entry(name.clone()).or_insert(None);
-        }
-        (self.load, self.is_loaded) = (None, true);
-        effects.has_replaced = true;
-        effects.note_load(RELOAD_INTERVAL);
+        self.freshness = effects.freshness.or(self.freshness);
     }
 
     fn publish(&mut self, now: u64, effects: &mut Effects) {
@@ -349,6 +315,7 @@ impl Replica {
                 effects.changed.insert(name, before.is_some());
             }
         }
+        self.is_emptied &= self.items.is_empty();
         self.orders.prune(&self.items);
     }
 
@@ -358,16 +325,22 @@ impl Replica {
         effects.changed.extend(expired.map(|(name, _)| (name, true)));
     }
 
-    /// `None` for a key outside of the prefix.
-    fn name<'a>(&self, key: &'a str) -> Option<&'a str> {
-        let rest = key.strip_prefix(&self.prefix)?;
-        if rest.is_empty() || self.prefix.is_empty() { Some(rest) } else { rest.strip_prefix('/') }
+    /// Lets only those values expire that the node lacks.
+    pub(super) fn expire_unannounced(&mut self, now: u64) -> Effects {
+        let mut effects = Effects::default();
+        for name in &self.newer {
+            if self.items.get(name).is_some_and(|item| is_expired(item, now)) {
+                self.items.remove(name);
+                effects.changed.insert(name.clone(), true);
+            }
+        }
+        effects
     }
-}
 
-impl Effects {
-    const fn note_load(&mut self, next_within: Duration) {
-        (self.has_loaded, self.reload_within) = (true, Some(next_within));
+    /// `None` for a key that is not selected.
+    fn name<'a>(&self, key: &'a str) -> Option<&'a str> {
+        let rest = key.strip_prefix(&self.prefix).filter(|_| self.selection.has_key(key))?;
+        if rest.is_empty() || self.prefix.is_empty() { Some(rest) } else { rest.strip_prefix('/') }
     }
 }
 

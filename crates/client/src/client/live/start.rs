@@ -10,9 +10,9 @@ use tokio::time::{Instant, timeout};
 use super::cache::Cache;
 use super::error::BindError;
 use super::fake::FakeStore;
-use super::follower::Follower;
 use super::state::{Kind, Shared, Snapshot};
 use super::tasks::Tasks;
+use super::updates::Updates;
 use crate::client::servers::{FIRST_PATIENCE, Servers};
 use crate::client::{retry, trim_prefix};
 use crate::{Client, ClientError};
@@ -80,7 +80,7 @@ impl Request {
             _ => None,
         };
         let (started, outcome) = oneshot::channel();
-        tasks.spawn(Follower::new(&client, shared, kind, started).run());
+        tasks.spawn(Updates::new(&client, shared, kind, started).run());
         let load =
             FirstLoad { outcome, began: Instant::now(), timeout: Servers::of(&client).timeout };
         Ok(Starting { tasks, cache, saved, load: Some(load), misrouted: None })

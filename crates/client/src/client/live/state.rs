@@ -6,6 +6,7 @@ use std::sync::Arc;
 use kvs_types::causes::with_causes;
 use tokio::sync::watch;
 
+use super::cache::Saved;
 use super::error::{BindError, InvalidConfig};
 use super::replica::{Effects, Freshness, Input, Items, Moment, Replica};
 use crate::TreeItem;
@@ -26,8 +27,6 @@ pub(super) struct State {
     /// Grows with each publication, and at the end of each load.
     pub(super) revision: u64,
     kind: Kind,
-    /// Whether a reset has removed all that a node had delivered, and nothing has arrived since.
-    is_emptied: bool,
     /// The names that [`Live::changed`](super::Live::changed) has yet to return, and whether each had a value before.
     pub(super) unreported: BTreeMap<String, bool>,
     /// The content of which a binding has its value, unless that is of the defaults alone.
@@ -54,6 +53,7 @@ pub(super) struct Snapshot {
     pub(super) items: Items,
     pub(super) revision: u64,
     pub(super) current_at: Option<u64>,
+    cursor: Option<String>,
     pub(super) is_emptied: bool,
 }
 
@@ -63,7 +63,6 @@ impl Shared {
             replica: Replica::new(prefix),
             revision: 0,
             kind,
-            is_emptied: false,
             unreported: BTreeMap::new(),
             valid: None,
             invalid: None,
@@ -99,13 +98,17 @@ impl Shared {
 }
 
 impl State {
-    pub(super) fn apply(&mut self, input: Input, moment: Moment) -> Effects {
+    pub(super) fn apply(&mut self, input: Input, moment: Moment<'_>) -> Effects {
         if self.is_stopped() {
             return Effects::default();
         }
-        let was_loaded = self.replica.is_loaded();
         let effects = self.replica.apply(input, moment);
-        self.note_emptiness(&effects, was_loaded);
+        if effects.has_emptied {
+            let prefix = self.replica.prefix();
+            self.warn(format!(
+                "the store has none of the values that the live copy of {prefix:?} had"
+            ));
+        }
         if effects.has_loaded || !effects.changed.is_empty() {
             self.revision += 1;
             if self.kind == Kind::Live {
@@ -163,7 +166,9 @@ impl State {
 
     pub(super) fn snapshot(&self) -> Snapshot {
         let (items, current_at) = (self.replica.items().clone(), self.replica.current_at());
-        Snapshot { items, revision: self.revision, current_at, is_emptied: self.is_emptied }
+        let (cursor, is_emptied) =
+            (self.replica.cursor().map(str::to_owned), self.replica.is_emptied);
+        Snapshot { items, revision: self.revision, current_at, cursor, is_emptied }
     }
 
     /// Notes the content of which a binding has its value now.
@@ -181,19 +186,25 @@ impl State {
     }
 
     /// Takes the items of a cache file.
-    pub(super) fn restore(&mut self, mut items: Vec<TreeItem>, current_at: u64, now: u64) {
-        items.retain(|item| self.is_shown(item));
-        self.replica.restore(items, self.kind == Kind::Bound, current_at, now);
+    pub(super) fn restore(&mut self, mut saved: Saved<TreeItem>, now: u64) {
+        saved.items.retain(|item| self.is_shown(item));
+        self.replica.restore(saved, self.kind == Kind::Bound, now);
     }
 
-    /// The items for the cache file, and when they were current.
-    pub(super) fn to_save(&self) -> Option<(Vec<Arc<TreeItem>>, u64)> {
-        let (items, current_at) = match self.kind {
-            Kind::Live => (self.replica.items(), self.replica.current_at()),
-            Kind::Bound => self.valid.as_ref().map(|valid| (&valid.items, valid.current_at))?,
+    /// The content for the cache file.
+    pub(super) fn to_save(&self) -> Option<Saved<Arc<TreeItem>>> {
+        let (items, current_at, cursor) = match self.kind {
+            Kind::Live => (self.replica.items(), self.replica.current_at(), self.replica.cursor()),
+            Kind::Bound => {
+                self.valid.as_ref().map(|it| (&it.items, it.current_at, it.cursor.as_deref()))?
+            }
         };
-        let items = items.values().filter(|item| self.is_shown(item)).cloned();
-        Some((items.collect(), current_at.unwrap_or(0)))
+        Some(Saved {
+            prefix: self.replica.prefix().to_owned(),
+            current_at: current_at.unwrap_or(0),
+            cursor: cursor.map(str::to_owned),
+            items: items.values().filter(|item| self.is_shown(item)).cloned().collect(),
+        })
     }
 
     /// Only a binding has the value of its prefix.
@@ -203,18 +214,6 @@ impl State {
 
     pub(super) fn warn(&mut self, warning: String) {
         self.warnings.push(warning);
-    }
-
-    fn note_emptiness(&mut self, effects: &Effects, was_loaded: bool) {
-        if !self.replica.items().is_empty() {
-            self.is_emptied = false;
-        } else if effects.has_replaced && !effects.changed.is_empty() {
-            self.is_emptied = was_loaded;
-            let prefix = self.replica.prefix();
-            self.warn(format!(
-                "the store has none of the values that the live copy of {prefix:?} had"
-            ));
-        }
     }
 
     fn note_changes(&mut self, changed: &BTreeMap<String, bool>) {

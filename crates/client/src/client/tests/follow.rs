@@ -14,7 +14,7 @@ use wiremock::{
 use super::{change, event, events, paths, problem_of_kind, server};
 use crate::client::retry::backoff;
 use crate::{
-    ChangesQuery, Client, Content, Endpoint, Endpoints, ErrorClass, Follow, FollowEvent, Readiness,
+    ChangesQuery, Client, Endpoint, Endpoints, ErrorClass, Follow, FollowEvent, Readiness,
     SESSION_BEHIND, SESSION_INVALID, Selection, WatchUpdate,
 };
 
@@ -152,13 +152,14 @@ async fn a_node_that_lacks_the_session_is_followed_only_if_it_knows_the_cursor()
 }
 
 #[tokio::test]
+#[expect(deprecated, reason = "released callers read into a `Content`")]
 async fn a_node_that_is_cut_off_is_left_for_one_that_the_source_lists_later() {
     let empty = ResponseTemplate::new(200).set_body_json(json!({ "items": [], "cursor": "c" }));
     let (_first, cut_off) = node("cut off", empty.clone().append_header("kvs-cut-off", "9")).await;
     let (_second, better) = node("better", empty).await;
     let source = Arc::new(Listed(Mutex::new(vec![cut_off.clone()])));
     let mut follow = Follow::new(source.clone(), &cut_off.client);
-    let (mut content, mut selection) = (Content::default(), Selection::default());
+    let (mut content, mut selection) = (crate::Content::default(), Selection::default());
     selection.add_below("a");
     content.select(selection);
     assert!(matches!(follow.next_event().await, FollowEvent::Connected(_)));

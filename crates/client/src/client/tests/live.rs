@@ -13,7 +13,7 @@ use wiremock::{
 };
 
 use super::{UUID, events, problem_of_kind, server};
-use crate::{BindError, Client, Endpoint, SESSION_INVALID};
+use crate::{BindError, Client, Endpoint, Follow, SESSION_INVALID, Selection, Subscriber};
 
 const DEADLINE: Duration = Duration::from_secs(30);
 
@@ -66,9 +66,12 @@ async fn an_empty_copy_is_strict_once_it_has_loaded_and_reloads_from_its_cursor(
     let (server, client) = node("").await;
     let _live = client.live("shop/").await.expect("loaded");
     eventually(async || preferences(&server).await.len() >= 4).await;
-    let strict = "settle=10, handling=strict, wait=1";
-    let reload = "settle=10, reload=loaded, handling=strict, wait=1";
-    assert_eq!(preferences(&server).await[..4], ["settle=10, wait=1", strict, reload, strict]);
+    let strict = "settle=10, handling=strict, store=same, wait=1";
+    let reload = "settle=10, reload=loaded, handling=strict, store=same, wait=1";
+    assert_eq!(
+        preferences(&server).await[..4],
+        ["settle=10, store=any, wait=1", strict, reload, strict]
+    );
 }
 
 #[tokio::test]
@@ -166,4 +169,31 @@ async fn a_copy_ignores_the_own_value_in_the_cache_file_of_a_binding() {
     assert!(matches!(config.error(), Some(BindError::Unavailable(_))));
     let live = client.live_with_cache("n", &file).await.expect("saved");
     assert_eq!((*config.value(), live.snapshot().len()), (1, 0));
+}
+
+#[tokio::test]
+async fn a_subscriber_reads_its_keys_if_the_stream_cannot_list_them_or_lists_too_many_others() {
+    let others: String = (0..=10_000).map(|number| put(&format!("other/{number}"), 1)).collect();
+    let unknown = || problem_of_kind("query-malformed", 400, None);
+    for listing in [unknown(), stream(&others)] {
+        let (server, client) = server().await;
+        Mock::given(query_param("limit", "1000")).respond_with(unknown()).mount(&server).await;
+        Mock::given(query_param("after", "start")).respond_with(listing).mount(&server).await;
+        let item =
+            json!({ "key": "shop/a", "uuid": UUID, "timestamp": 1, "expires": null, "data": 1 });
+        let tree = ResponseTemplate::new(200)
+            .set_body_json(json!({ "items": [item], "next": null, "total": 1 }));
+        Mock::given(path("/kv/shop/_tree")).respond_with(tree).mount(&server).await;
+        Mock::given(any()).respond_with(events(put("shop/b", 2))).mount(&server).await;
+        let (mut follow, mut subscriber, mut keys) =
+            (Follow::of(&client), Subscriber::default(), Selection::default());
+        keys.add_below("shop");
+        subscriber.select(keys.clone());
+        let following = async {
+            while !subscriber.values(&keys).keys().eq(["shop/a", "shop/b"]) {
+                subscriber.next(&mut follow).await;
+            }
+        };
+        timeout(DEADLINE, following).await.expect("the read and the change arrive");
+    }
 }

@@ -11,10 +11,16 @@ pub(in crate::client) const SETTLE: u32 = 10;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::client) struct Preferences {
-    /// Whether the copy is loaded in another way, so that the stream is a plain watch with marks.
+    /// Whether the stream is a plain watch with marks, which skips repeated changes.
     pub(in crate::client) only_settles: bool,
+    /// Fewer seconds than [`SETTLE`].
+    pub(in crate::client) settle: Option<u32>,
     /// Whether a prefix that the caller's scopes do not reach is an error.
     pub(in crate::client) is_strict: bool,
+    /// Whether a node refuses a cursor of another store. `None` if that does not concern the reader.
+    pub(in crate::client) keeps_store: Option<bool>,
+    /// Whether the reload is for content from a cache file.
+    pub(in crate::client) is_saved: bool,
     /// The cursor before a reload, until the node has sent a new one.
     pub(in crate::client) reload: Option<String>,
     /// The cursor before a reload at a node of 0.2, which ignores `reload`. The stream continues from it afterwards, so that
@@ -37,6 +43,8 @@ pub(in crate::client) enum Start {
     Resumed,
     /// All keys follow, of the same history as the earlier events.
     Reload,
+    /// All keys follow, of the same history as a cache file.
+    Saved,
     /// All keys follow, and earlier events may be of another history.
     Fresh,
 }
@@ -54,11 +62,51 @@ pub(in crate::client) enum Mark {
     NewRights,
 }
 
+/// What the node of a connection has reported beside changes and marks.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::client) struct Standing {
+    /// Whether it can refuse a cursor of another store, which nodes before 0.4 cannot.
+    pub(in crate::client) recognizes_stores: bool,
+    /// Whether it lacked writes of the reader at the last event `settled`.
+    pub(in crate::client) is_behind: bool,
+    /// Whether the only cause of the last reset was that deletes were purged.
+    pub(in crate::client) has_only_purged: bool,
+}
+
+/// The data of the events that are no changes.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Data {
+    whole: Option<bool>,
+    behind: bool,
+    now: Option<u64>,
+    cause: Option<String>,
+}
+
+impl Standing {
+    pub(super) fn of(headers: &HeaderMap) -> Self {
+        Self { recognizes_stores: is_applied(headers, "store"), ..Self::default() }
+    }
+
+    pub(super) fn note(&mut self, event: &Event) -> Result<(), serde_json::Error> {
+        let data = || serde_json::from_str::<Data>(&event.data);
+        match event.name.as_str() {
+            "settled" => self.is_behind = data()?.behind,
+            "reset" => self.has_only_purged = data()?.cause.as_deref() == Some("purged"),
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
 impl Preferences {
     pub(in crate::client) fn header(&self, session_wait: Option<u32>) -> String {
-        let mut all = vec![format!("settle={SETTLE}")];
+        let mut all = vec![format!("settle={}", self.settle.unwrap_or(SETTLE))];
         all.extend(self.reload.as_ref().map(|cursor| format!("reload={cursor}")));
         all.extend(self.is_strict.then(|| "handling=strict".to_owned()));
+        all.extend(
+            self.keeps_store.map(|keeps| if keeps { "store=same" } else { "store=any" }.to_owned()),
+        );
         all.extend(session_wait.map(|seconds| format!("wait={seconds}")));
         all.join(", ")
     }
@@ -67,6 +115,12 @@ impl Preferences {
         let settles = is_applied(headers, "settle");
         if !lists_all {
             return Opening { settles, start: Start::Resumed };
+        }
+        if self.is_saved {
+            return Opening {
+                settles,
+                start: if is_applied(headers, "reload") { Start::Saved } else { Start::Fresh },
+            };
         }
         self.rewind = self.rewind.take().or_else(|| self.reload.clone()).filter(|_| !settles);
         let is_reload = self.rewind.is_some() || is_applied(headers, "reload");
@@ -77,13 +131,6 @@ impl Preferences {
 impl Mark {
     /// Also returns the node's time in Unix milliseconds, if the event has it.
     pub(super) fn decode(event: &Event) -> Result<Option<(Self, Option<u64>)>, serde_json::Error> {
-        #[derive(Default, Deserialize)]
-        #[serde(default)]
-        struct Data {
-            whole: Option<bool>,
-            behind: bool,
-            now: Option<u64>,
-        }
         let mark: fn(&Data) -> Self = match event.name.as_str() {
             "settled" => |data| Self::Settled { is_whole: data.whole == Some(true) },
             "caught-up" => |data| Self::CaughtUp {

@@ -25,6 +25,14 @@ impl Orders {
         is_new
     }
 
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.0.contains_key(name)
+    }
+
+    pub(super) fn retain(&mut self, is_kept: impl Fn(&str) -> bool) {
+        self.0.retain(|name, _| is_kept(name));
+    }
+
     pub(super) fn forget(&mut self, name: &str) {
         self.0.remove(name);
     }

@@ -1,9 +1,13 @@
+mod position;
+
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use uuid::Uuid;
 
+use super::load::{CATCH_UP, RELOAD_INTERVAL, RELOAD_WHILE_BEHIND};
 use super::orders::REMEMBERED_DELETES;
 use super::*;
+use crate::client::watch::copying::Start;
 use crate::{Change, Value};
 
 const WHOLE: Mark = Mark::Settled { is_whole: true };
@@ -13,12 +17,13 @@ const HEARTBEAT: Mark = Mark::EndOfRead { is_within_event: false };
 /// A replica of `shop`. The number of a version is its order, its timestamp and its value.
 struct Stream {
     replica: Replica,
-    moment: Moment,
+    moment: Moment<'static>,
 }
 
 impl Stream {
     fn new() -> Self {
-        let moment = Moment { now: 1_000, node_now: 5_000, cut_off: None, stale: None };
+        let moment =
+            Moment { now: 1_000, node_now: 5_000, cut_off: None, stale: None, cursor: Some("c") };
         let mut stream = Self { replica: Replica::new("shop"), moment };
         stream.open(Start::Fresh);
         stream
@@ -67,6 +72,10 @@ impl Stream {
     fn versions(&self) -> Vec<(&str, u64)> {
         self.replica.items().iter().map(|(name, item)| (name.as_str(), item.timestamp)).collect()
     }
+}
+
+fn file(items: Vec<TreeItem>, current_at: u64) -> Saved<TreeItem> {
+    Saved { prefix: "shop".to_owned(), current_at, cursor: None, items }
 }
 
 fn change(op: ChangeOp, name: &str, version: u64) -> FullChange {
@@ -121,7 +130,7 @@ fn a_reset_discards_the_buffer_and_replaces_the_content_once_the_node_is_in_cont
     let mut stream = Stream::loaded(&[("a", 5), ("b", 5)]);
     stream.put(&[("buffered", 6)]);
     stream.moment.cut_off = Some(Duration::ZERO);
-    drop(stream.apply(Input::Reset));
+    drop(stream.apply(Input::Reset { has_only_purged: false }));
     stream.put(&[("a", 1)]);
     assert!(!stream.is_renewed_at(CAUGHT_UP));
     assert_eq!(stream.versions(), [("a", 5), ("b", 5)]);
@@ -134,7 +143,7 @@ fn a_reset_discards_the_buffer_and_replaces_the_content_once_the_node_is_in_cont
 fn a_node_that_is_cut_off_replaces_a_cache_once_it_has_all_of_it() {
     let mut stream = Stream::new();
     let saved = Stream::loaded(&[("a", 5)]).replica.items["a"].as_ref().clone();
-    stream.replica.restore(vec![saved], false, 0, 0);
+    stream.replica.restore(file(vec![saved], 0), false, 0);
     stream.moment.cut_off = Some(Duration::from_millis(300));
     stream.put(&[("a", 4)]);
     assert!(!stream.mark(CAUGHT_UP).has_loaded);
@@ -146,7 +155,7 @@ fn a_node_that_is_cut_off_replaces_a_cache_once_it_has_all_of_it() {
 #[test]
 fn a_node_that_was_cut_off_with_a_deleted_key_gets_time_to_catch_up() {
     let mut stream = Stream::new();
-    stream.replica.restore(Vec::new(), false, 5, 0);
+    stream.replica.restore(file(Vec::new(), 5), false, 0);
     stream.moment.cut_off = Some(Duration::ZERO);
     stream.put(&[("deleted", 4)]);
     assert!(!stream.mark(CAUGHT_UP).has_loaded);
@@ -163,7 +172,7 @@ fn a_node_that_was_cut_off_with_a_deleted_key_gets_time_to_catch_up() {
 fn only_the_cache_of_a_binding_shows_that_the_own_value_was_deleted() {
     for saves_own_value in [false, true] {
         let mut stream = Stream::new();
-        stream.replica.restore(Vec::new(), saves_own_value, 5, 0);
+        stream.replica.restore(file(Vec::new(), 5), saves_own_value, 0);
         stream.moment.cut_off = Some(Duration::ZERO);
         stream.put(&[("", 4), ("later", 6)]);
         assert_eq!(stream.mark(CAUGHT_UP).has_loaded, !saves_own_value);

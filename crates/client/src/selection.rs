@@ -55,6 +55,17 @@ impl Selection {
         self.prefixes.iter().map(String::as_str).filter(|inner| !self.is_below_prefix(inner))
     }
 
+    /// The keys that are in both.
+    pub(crate) fn intersection(&self, other: &Self) -> Self {
+        let keys =
+            self.keys.union(&other.keys).filter(|key| self.has_key(key) && other.has_key(key));
+        let prefixes = self
+            .prefixes
+            .union(&other.prefixes)
+            .filter(|at| self.has_below(at) && other.has_below(at));
+        Self { keys: keys.cloned().collect(), prefixes: prefixes.cloned().collect() }
+    }
+
     /// The query for the changes of these keys, with their values.
     pub(crate) fn changes(&self) -> ChangesQuery {
         ChangesQuery::new(self.single_keys().chain(self.outer_prefixes())).with_values(true)

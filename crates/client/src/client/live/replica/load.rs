@@ -1,0 +1,239 @@
+//! How a listing of all keys becomes the content of a copy.
+//!
+//! The node compares its store with the copy's cursor. So the copy knows whether a key that is not listed was deleted, or whether
+//! the node is behind or has another store.
+
+use std::collections::{BTreeSet, HashSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{Effects, Freshness, Moment, Replica, is_expired};
+use crate::client::watch::copying::{Opening, Start};
+use crate::{FullChange, TreeItem};
+
+/// A change of permissions causes no events for the keys that it reveals or hides.
+pub(super) const RELOAD_INTERVAL: Duration = Duration::from_mins(10);
+/// For a node that lacks writes of the copy, and so cannot show which keys are hidden.
+pub(super) const RELOAD_WHILE_BEHIND: Duration = Duration::from_mins(1);
+/// The milliseconds of contact after which a node that was cut off counts as caught up.
+pub(super) const CATCH_UP: u64 = 20_000;
+
+#[derive(Debug)]
+pub(super) enum Load {
+    /// The buffer replaces the items, even with older values. A node that is cut off may delay that when it is complete.
+    Replacing { is_complete: bool },
+    /// The events are ordinary changes, so no value goes back. The keys that are not listed have been hidden.
+    Merging { listed: HashSet<String>, older: BTreeSet<String> },
+    /// The node lacks writes of the cache file, and sends only the changes after its cursor.
+    Resuming,
+}
+
+/// Where the items are from.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Basis {
+    /// There are none, or those of a cache file.
+    #[default]
+    Unloaded,
+    /// A cache file, with the changes since. It has no orders, so a listing cannot be merged into it.
+    File,
+    Node,
+}
+
+/// How the store of a replacing load relates to the items.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum History {
+    #[default]
+    Unknown,
+    /// The node continues from the cursor of the cache file.
+    Continued,
+    /// It has all writes of the cursor, and has only purged deletes since.
+    Purged,
+    /// It may lack writes, or have another store.
+    Broken,
+}
+
+/// Whether the first load was held back, because its node was cut off and had older content than the cache file.
+#[derive(Debug, Default)]
+pub(super) enum Hold {
+    #[default]
+    Never,
+    CutOff,
+    /// The node has contact again, and may catch up until this time.
+    Until(u64),
+}
+
+impl Replica {
+    pub(super) fn open(&mut self, Opening { settles, start }: Opening) {
+        self.is_settled = settles.then_some(false);
+        match start {
+            Start::Resumed => self.streamed.values_mut().for_each(|is_earlier| *is_earlier = true),
+            Start::Reload => self.start_reload(),
+            Start::Saved => self.start_anew(History::Continued),
+            Start::Fresh if self.history == History::Broken => self.start_anew(History::Broken),
+            Start::Fresh => self.start_anew(History::Unknown),
+        }
+    }
+
+    /// The cause of a second reset refers to a cursor of the first load, and so says nothing about the items.
+    pub(super) fn reset(&mut self, has_only_purged: bool) {
+        let is_of_items =
+            self.cursor.is_some() && matches!(self.history, History::Unknown | History::Continued);
+        self.start_anew(if has_only_purged && is_of_items {
+            History::Purged
+        } else {
+            History::Broken
+        });
+    }
+
+    /// Takes a listing that was read beside the stream, perhaps from another node.
+    pub(super) fn take_read(&mut self, changes: Vec<FullChange>, is_behind: bool) {
+        self.start_reload();
+        if let Some(Load::Merging { listed, .. }) = &mut self.load {
+            listed.extend(self.streamed.drain().map(|(name, _)| name));
+        }
+        for full in changes {
+            if !(is_behind && full.order.is_none() && self.has_ended(&full.change.key)) {
+                self.change(full);
+            }
+        }
+    }
+
+    fn start_reload(&mut self) {
+        match self.load {
+            // The orders that a merge needs are gone once a replacement has begun.
+            Some(Load::Replacing { .. }) => self.start_anew(self.history),
+            _ => self.load = Some(Load::Merging { listed: HashSet::new(), older: BTreeSet::new() }),
+        }
+    }
+
+    fn start_anew(&mut self, history: History) {
+        (self.buffer, self.orders, self.streamed) = Default::default();
+        (self.load, self.history) = (Some(Load::Replacing { is_complete: false }), history);
+        self.note_settled(false);
+    }
+
+    /// All keys have been listed.
+    pub(super) fn catch_up(&mut self, is_behind: bool, effects: &mut Effects) {
+        self.newer.clear();
+        match self.load.take() {
+            load @ (None | Some(Load::Resuming)) => self.load = load,
+            Some(Load::Replacing { .. }) if is_behind && self.history == History::Continued => {
+                self.start_anew(History::Unknown);
+                (self.load, effects.rewinds) = (Some(Load::Resuming), true);
+            }
+            Some(Load::Replacing { .. }) => {
+                self.history = if is_behind { History::Broken } else { self.history };
+                self.load = Some(Load::Replacing { is_complete: true });
+            }
+            Some(Load::Merging { listed, older }) if is_behind => {
+                let unlisted = self.items.keys().filter(|name| !listed.contains(*name));
+                self.newer = unlisted.cloned().chain(older).collect();
+                effects.note_load(RELOAD_WHILE_BEHIND);
+            }
+            Some(Load::Merging { mut listed, .. }) => {
+                // A node of 0.2 cannot tell that it lacks the writes that another node has delivered.
+                let is_old = self.is_settled.is_none();
+                self.streamed.retain(|name, is_earlier| {
+                    is_old && *is_earlier && self.items.contains_key(name)
+                });
+                listed.extend(self.streamed.keys().cloned());
+                self.hide_all_but(&listed);
+                effects.note_load(RELOAD_INTERVAL);
+            }
+        }
+    }
+
+    /// At a mark, ends the load if that is possible. Returns whether the buffer can be published.
+    pub(super) fn conclude_load(&mut self, moment: Moment<'_>, effects: &mut Effects) -> bool {
+        match self.load {
+            None | Some(Load::Merging { .. }) => {}
+            Some(Load::Resuming) if !effects.rewinds => {
+                (self.load, self.basis) = (None, Basis::File);
+                effects.note_load(RELOAD_WHILE_BEHIND);
+            }
+            Some(Load::Resuming | Load::Replacing { is_complete: false }) => return false,
+            Some(Load::Replacing { is_complete: true }) => {
+                if self.holds_back(moment) {
+                    effects.freshness = Some(Freshness::CatchingUp);
+                    return false;
+                }
+                self.finish_replacing(moment.node_now, effects);
+            }
+        }
+        true
+    }
+
+    /// Forgets the orders too, since a key has the same one when it is revealed again.
+    fn hide_all_but(&mut self, listed: &HashSet<String>) {
+        let buffered = self.buffer.iter().filter(|(_, item)| item.is_some()).map(|(name, _)| name);
+        let hidden = self.items.keys().chain(buffered).filter(|name| !listed.contains(*name));
+        for name in hidden.cloned().collect::<Vec<_>>() {
+            self.orders.forget(&name);
+            self.buffer.insert(name, None);
+        }
+    }
+
+    const fn is_continuous(&self) -> bool {
+        matches!(self.history, History::Continued | History::Purged)
+    }
+
+    /// A node that is cut off may lack what the copy already has, and so may one that has just regained contact.
+    fn holds_back(&mut self, Moment { node_now, cut_off, .. }: Moment<'_>) -> bool {
+        // A cursor lists only recent writes, and a disk can be set back further.
+        if self.is_continuous() && !self.lists_older_value() {
+            return false;
+        }
+        if self.is_loaded() {
+            return cut_off.is_some();
+        }
+        match (cut_off, &self.hold) {
+            (Some(_), _) => self.hold = Hold::CutOff,
+            (None, Hold::CutOff) => self.hold = Hold::Until(node_now.saturating_add(CATCH_UP)),
+            (None, Hold::Until(end)) if node_now < *end => {}
+            (None, _) => return false,
+        }
+        self.lists_older_value() || !self.has_saved_keys(node_now)
+    }
+
+    fn listed(&self, name: &str) -> Option<&TreeItem> {
+        self.buffer.get(name)?.as_deref()
+    }
+
+    fn lists_older_value(&self) -> bool {
+        self.items.iter().any(|(name, item)| {
+            self.listed(name).is_some_and(|listed| listed.timestamp < item.timestamp)
+        })
+    }
+
+    /// Whether the load has each saved key, and none that was deleted before the file was saved. This has to do for files
+    /// without a cursor, and for nodes that cannot continue from it.
+    fn has_saved_keys(&self, now: u64) -> bool {
+        let was_deleted = |(name, item): (&String, &Option<Arc<TreeItem>>)| {
+            let is_old =
+                |item: &TreeItem| Some(item.timestamp) < self.current_at && !is_expired(item, now);
+            let is_saved = self.saves_own_value || !name.is_empty();
+            is_saved && !self.items.contains_key(name) && item.as_deref().is_some_and(is_old)
+        };
+        self.items.keys().all(|name| self.listed(name).is_some())
+            && !self.buffer.iter().any(was_deleted)
+    }
+
+    fn finish_replacing(&mut self, now: u64, effects: &mut Effects) {
+        effects.has_emptied = !self.items.is_empty()
+            && self.buffer.values().flatten().all(|item| is_expired(item, now));
+        // A file without a cursor is of an earlier release, which took an empty store for deletes.
+        let can_tell = self.is_loaded() || self.cursor.is_some();
+        self.is_emptied |= effects.has_emptied && can_tell && !self.is_continuous();
+        for name in self.items.keys() {
+            self.buffer.entry(name.clone()).or_insert(None);
+        }
+        (self.load, self.basis, self.history) = (None, Basis::Node, History::Unknown);
+        effects.note_load(RELOAD_INTERVAL);
+    }
+}
+
+impl Effects {
+    const fn note_load(&mut self, next_within: Duration) {
+        (self.has_loaded, self.reload_within) = (true, Some(next_within));
+    }
+}

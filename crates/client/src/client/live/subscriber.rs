@@ -1,0 +1,181 @@
+//! A copy of any selection of keys, for programs that run it themselves.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::follower::{Follower, Holder, Loader, Step};
+use super::replica::{Effects, Freshness, Input, Moment, RELOAD_SOON, Replica};
+use crate::client::servers::SECOND;
+use crate::client::watch::{copying::SETTLE, is_invalid_request};
+use crate::{Follow, FollowEvent, Selection, Stored};
+
+/// The values of a [`Selection`], kept current by the rules of [`Client::bind`](crate::Client::bind).
+///
+/// It has no task of its own. [Select](Self::select) some keys, and keep calling [`Self::next`] with a new [`Follow`], which
+/// chooses the nodes. Use the [values](Self::values) once they are [loaded](Self::has_loaded). Unlike those of a
+/// binding, they do not expire while no node can be reached.
+#[derive(Debug)]
+pub struct Subscriber {
+    follower: Follower<Replica>,
+    /// The part of the selection that a load has covered.
+    loaded: Selection,
+    needs_load: bool,
+}
+
+/// What has happened in one step of a [`Subscriber`].
+#[derive(Debug)]
+#[non_exhaustive]
+#[expect(clippy::large_enum_variant, reason = "callers match on the inner event, and keep none")]
+pub enum SubscriberEvent {
+    /// The whole selection was loaded, and any key may have changed.
+    Loaded,
+    /// These keys have changed together. There may be none.
+    Changed(Vec<String>),
+    /// An event of the stream that is no change.
+    Stream(FollowEvent),
+}
+
+impl Holder for Replica {
+    fn apply(&mut self, input: Input, moment: Moment<'_>) -> Effects {
+        match input {
+            // A list of servers that renew their keys must not become empty during an outage.
+            Input::Tick => self.expire_unannounced(moment.node_now),
+            input => self.apply(input, moment),
+        }
+    }
+
+    fn inspect<T>(&self, read: impl FnOnce(&Self) -> T) -> T {
+        read(self)
+    }
+
+    /// The clock of this machine may be wrong, so expiry is left to the node.
+    fn time_without_node() -> u64 {
+        0
+    }
+}
+
+impl Default for Subscriber {
+    fn default() -> Self {
+        Self::with(Loader::Stream)
+    }
+}
+
+impl Subscriber {
+    /// A subscriber that loads each selection, but opens no stream and gets no changes.
+    pub fn without_changes() -> Self {
+        Self::with(Loader::RequestsOnly)
+    }
+
+    fn with(loader: Loader) -> Self {
+        let mut replica = Replica::new("");
+        replica.select(Selection::default());
+        Self {
+            follower: Follower::new(replica, loader),
+            loaded: Selection::default(),
+            needs_load: false,
+        }
+    }
+
+    /// Changes which keys are followed. If it has new ones, all are loaded together, so that a batch stays whole across them.
+    pub fn select(&mut self, selection: Selection) {
+        if selection != *self.replica().selection() {
+            self.needs_load |= !self.replica().selection().covers(&selection);
+            self.loaded = self.loaded.intersection(&selection);
+            self.follower.holder.select(selection);
+        }
+    }
+
+    /// Loads all keys again, without taking any back to an older state. Call it for other credentials or another [`Follow`].
+    pub fn reload(&mut self) {
+        (self.loaded, self.needs_load) = (Selection::default(), true);
+    }
+
+    /// Shortens the 10 seconds for which the next loads, and their streams, wait for the proof that batches are whole.
+    pub fn limit_proof_wait(&mut self, limit: Option<Duration>) {
+        let wait = limit.unwrap_or(Duration::MAX).min(SECOND * SETTLE);
+        self.needs_load |= wait > std::mem::replace(&mut self.follower.proof_wait, wait);
+    }
+
+    /// Takes one step, which lasts a second if nothing happens. The wait can be dropped and loses nothing.
+    pub async fn next(&mut self, stream: &mut Follow) -> SubscriberEvent {
+        if std::mem::take(&mut self.needs_load) {
+            self.follower.load(stream);
+        }
+        let Step { event, effects } = self.follower.step(stream).await;
+        let changed = effects.changed.into_keys().collect();
+        match event {
+            Some(FollowEvent::Failed(error))
+                if is_invalid_request(&error) && self.follower.loader == Loader::Stream =>
+            {
+                self.follower.load_by_requests(stream);
+                SubscriberEvent::Changed(changed)
+            }
+            Some(event) => {
+                // The next connection may have other credentials, or a node that lacks some keys.
+                if matches!(event, FollowEvent::Failed(_) | FollowEvent::Leaving) {
+                    self.follower.reload_within(RELOAD_SOON);
+                }
+                SubscriberEvent::Stream(event)
+            }
+            None if effects.has_loaded => {
+                self.loaded = self.replica().selection().clone();
+                SubscriberEvent::Loaded
+            }
+            None => SubscriberEvent::Changed(changed),
+        }
+    }
+
+    /// Whether these keys were loaded since they were selected, and since the last [`Self::reload`].
+    pub fn has_loaded(&self, keys: &Selection) -> bool {
+        self.loaded.covers(keys)
+    }
+
+    /// The values of some or all selected keys.
+    pub fn values(&self, keys: &Selection) -> BTreeMap<String, Stored> {
+        let items = self.replica().items();
+        let below = keys.outer_prefixes().flat_map(|prefix| {
+            let start = if prefix.is_empty() { String::new() } else { format!("{prefix}/") };
+            items
+                .range(start.clone()..)
+                .map_while(move |(key, item)| key.starts_with(&start).then_some(item))
+        });
+        let found = keys.single_keys().filter_map(|key| items.get(key)).chain(below);
+        found
+            .map(|it| {
+                (
+                    it.key.clone(),
+                    Stored { uuid: it.uuid, timestamp: it.timestamp, value: it.value.clone() },
+                )
+            })
+            .collect()
+    }
+
+    /// Whether the values have every atomic batch whole, unless a node has reported that it cannot prove that.
+    pub fn is_whole(&self) -> bool {
+        self.replica().freshness != Some(Freshness::Lagging)
+    }
+
+    /// Whether the node is an edge that is not in sync with its hub.
+    pub fn is_stale(&self) -> bool {
+        self.replica().freshness == Some(Freshness::Stale)
+    }
+
+    /// Whether all values are gone because the store was replaced or has lost writes, and not because they were deleted.
+    pub const fn is_emptied(&self) -> bool {
+        self.replica().is_emptied
+    }
+
+    /// The keys that keep a state which the node lacks, until they change again or their writes turn out to be lost.
+    pub fn newer_than_node(&self) -> impl Iterator<Item = &str> {
+        self.replica().newer_than_node().iter().map(String::as_str)
+    }
+
+    /// The position of the present values, for [`Client::is_behind_cursor`](crate::Client::is_behind_cursor).
+    pub fn cursor(&self) -> Option<&str> {
+        self.replica().cursor()
+    }
+
+    const fn replica(&self) -> &Replica {
+        &self.follower.holder
+    }
+}
