@@ -1,8 +1,9 @@
 //! Follows keys for commands that run for long: returns their values, and again after each change.
 //!
-//! The node may be away at the start or later, for any time, and may come back at another address. The library's follower
+//! The node may be away at the start or later, for any time, and may come back at another address. The library's subscriber
 //! deals with that, and [`subscription`] reports it, also for `kvs watch`.
 
+mod notices;
 mod scopes;
 mod snapshot;
 mod subscription;
@@ -11,18 +12,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
-use futures_util::{Stream, stream};
+use futures_util::{Stream, future::OptionFuture, stream};
 pub(crate) use kvs_client::Selection;
-use kvs_client::{ClientError, Content, FollowEvent, Reset, WatchUpdate};
+use kvs_client::{ClientError, FollowEvent, Subscriber, SubscriberEvent, WatchUpdate};
 use kvs_system::config::Environment;
-use kvs_system::time::{Clock as _, SystemClock};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
+use self::notices::Notices;
 pub(crate) use self::snapshot::{Entry, Snapshot};
 pub(crate) use self::subscription::{Purpose, Subscription};
 use crate::failure::{FAILED, Failure};
 use crate::remote::Remote;
-use crate::{CommandResult, format, output};
+use crate::{CommandResult, output};
 
 /// While changes go on, they are used after this many times the quiet period.
 const MAX_QUIET_PERIODS: u32 = 5;
@@ -46,11 +47,10 @@ pub(crate) struct FollowOptions {
 pub(crate) struct Follower {
     subscription: Subscription,
     options: FollowOptions,
-    content: Content,
-    /// Whether the content has been read since the selection has grown.
-    is_complete: bool,
-    /// Whether the last message about batches was a warning.
-    has_warned: bool,
+    subscriber: Subscriber,
+    notices: Notices,
+    /// Whether keys may be missing for scopes that are not known yet.
+    needs_scopes: bool,
     /// What was returned last.
     last: Arc<Snapshot>,
     /// For the start.
@@ -66,12 +66,16 @@ impl Follower {
         options: FollowOptions,
     ) -> Result<Self, Failure> {
         let purpose = if options.once { Purpose::ValuesOnce } else { Purpose::Values };
+        let mut subscriber =
+            if options.once { Subscriber::without_changes() } else { Subscriber::default() };
+        // A node without a proof must cause a warning, and not a failed start.
+        subscriber.limit_proof_wait(options.timeout.map(|timeout| Duration::from(timeout) / 2));
         Ok(Self {
             subscription: Subscription::new(remote, environment, purpose)?,
             options,
-            content: Content::default(),
-            is_complete: false,
-            has_warned: false,
+            subscriber,
+            notices: Notices::default(),
+            needs_scopes: false,
             last: Arc::default(),
             deadline: options.timeout.map(|timeout| Instant::now() + timeout.into()),
             awaited: None,
@@ -81,16 +85,13 @@ impl Follower {
     /// Changes what is followed.
     pub(crate) fn select(&mut self, selection: Selection) {
         self.subscription.selection.clone_from(&selection);
-        if !self.content.selection().covers(&selection) {
-            self.subscription.open_stream();
-            self.is_complete = false;
-        }
-        self.content.select(selection);
+        self.subscriber.select(selection);
     }
 
     /// Ends the start: from now on, the command keeps the last values whatever happens.
     pub(crate) fn finish_start(&mut self) {
         self.subscription.finish_start();
+        self.subscriber.limit_proof_wait(None);
         self.deadline = None;
         self.awaited = None;
     }
@@ -132,17 +133,6 @@ impl Follower {
     async fn advance(&mut self) -> Result<Arc<Snapshot>, Failure> {
         loop {
             self.wait_for_change().await?;
-            // Nodes of another store are recognized by the session, which only a read of a key begins.
-            let has_session = self.subscription.session.session().is_some();
-            if (self.content.until_read(now()).is_zero() || !has_session)
-                && let Err(error) = self.read().await
-            {
-                self.subscription.endure(error)?;
-                continue;
-            }
-            if !self.is_complete {
-                continue;
-            }
             let snapshot = self.snapshot();
             if !snapshot.is_same(&self.last) {
                 self.last = snapshot.into();
@@ -152,104 +142,91 @@ impl Follower {
     }
 
     fn snapshot(&self) -> Snapshot {
-        let (selection, readable) = (self.content.selection(), self.subscription.scopes.readable());
-        let mut snapshot =
-            Snapshot::new(selection.clone(), self.content.values(), readable.clone());
+        let Subscription { selection, scopes, .. } = &self.subscription;
+        let mut snapshot = Snapshot::new(
+            selection.clone(),
+            self.subscriber.values(selection),
+            scopes.readable().clone(),
+        );
         snapshot.keep_unreadable(&self.last);
         snapshot
     }
 
-    async fn read(&mut self) -> Result<(), ClientError> {
-        let is_reported = !self.content.newer_than_node().is_empty();
-        // A node without a proof must cause a warning, and not a failed start.
-        let time_left = self.deadline.map(|deadline| deadline - Instant::now());
-        self.content.limit_proof_wait(time_left.map(|time| time / 2));
-        Box::pin(self.subscription.follow.read_into(&mut self.content, now)).await?;
-        // The scopes are checked after the read, so that they explain every key that it lacks.
-        let needs_scopes = !(self.options.once && self.snapshot().is_filled());
-        if needs_scopes && self.subscription.check_scopes().await? {
-            // The stream has omitted the changes of the keys that are readable again, including deletes.
-            let reset = Reset { reason: String::new(), cursor: String::new() };
-            self.content.apply(&WatchUpdate::Reset(reset), now());
-            self.is_complete = false;
-            return Ok(());
-        }
-        self.subscription.confirm();
-        let readable = self.subscription.scopes.readable();
-        let newer = self.content.newer_than_node().iter().find(|key| readable.has(key));
-        if let Some(key) = newer.filter(|_| !is_reported) {
-            output::notice(format_args!(
-                "the node lacks writes that another one had, such as of {}; keeping the newer state of each key",
-                format::key(key)
-            ));
-        }
-        self.report_batches();
-        self.is_complete = true;
-        Ok(())
+    fn is_usable(&self) -> bool {
+        self.subscriber.has_loaded(&self.subscription.selection)
+            && !self.subscriber.is_emptied()
+            && !self.needs_scopes
     }
 
-    /// Warns before values are used that may have a part of a batch, and reports when that ends.
-    fn report_batches(&mut self) {
-        let is_whole = self.content.is_whole();
-        match (std::mem::replace(&mut self.has_warned, !is_whole), is_whole) {
-            (false, false) => output::notice(
-                "the node cannot prove that it has all writes of each batch, so the values may have only a part of one; \
-                 `kvs member list` shows whether a member is away",
-            ),
-            (true, true) => output::notice("the values have whole batches again"),
-            _ => {}
-        }
-    }
-
-    /// Connects, and applies changes until no other follows or a read is due. After a new connection, the changes that were
-    /// missed come before the read.
+    /// Waits until a new selection is loaded, or until no other change follows one.
     async fn wait_for_change(&mut self) -> CommandResult {
-        let period: Duration = self.options.debounce.into();
-        let mut due = Instant::now() + self.content.until_read(now()).max(period);
-        let mut quiet = None;
+        let (is_first, mut quiet, mut due) = (!self.is_usable(), None, None);
         loop {
-            let is_connected = self.subscription.follow.client().is_some();
-            if is_connected && !self.is_complete {
+            let is_usable = self.is_usable();
+            if is_usable && (is_first || due.is_some_and(|due| due <= Instant::now())) {
                 return Ok(());
             }
             let event = tokio::select! {
-                () = sleep_until(due), if is_connected => return Ok(()),
-                event = self.subscription.next_event() => event?,
+                Some(()) = OptionFuture::from(due.map(sleep_until)), if is_usable => continue,
+                event = self.subscriber.next(&mut self.subscription.follow) => event,
             };
-            let Some(event) = event else { continue };
-            if matches!(event, FollowEvent::Connected(_)) {
-                (due, quiet) = (Instant::now() + period, None);
-            }
-            if self.apply(event) {
+            if self.apply(event)? {
                 let changed = Instant::now();
-                due = quiet.get_or_insert_with(|| Quiet::new(changed, period)).after(changed);
+                due = Some(
+                    quiet
+                        .get_or_insert_with(|| Quiet::new(changed, self.options.debounce.into()))
+                        .after(changed),
+                );
+            }
+            if let Err(error) = self.check_scopes().await {
+                self.subscription.endure(error)?;
+            }
+            if !self.needs_scopes {
+                self.notices.report(&self.subscriber, &self.subscription);
             }
         }
     }
 
-    /// Returns whether the values have changed, or have to be read.
-    fn apply(&mut self, event: FollowEvent) -> bool {
+    /// Returns whether the values may have changed.
+    fn apply(&mut self, event: SubscriberEvent) -> Result<bool, Failure> {
         match event {
-            FollowEvent::Connected(_) => self.content.note_reconnect(),
-            FollowEvent::StoreReplaced => {
-                output::notice("the nodes have another store than before; using its values");
-                let earlier = std::mem::take(&mut self.content);
-                self.content.select(earlier.selection().clone());
+            SubscriberEvent::Changed(keys) => return Ok(!keys.is_empty()),
+            SubscriberEvent::Loaded => {
+                self.needs_scopes = true;
+                return Ok(true);
             }
-            FollowEvent::Update(update) => {
-                if let WatchUpdate::Reset(reset) = &update {
+            SubscriberEvent::Stream(event) => match self.subscription.note(event)? {
+                Some(FollowEvent::StoreReplaced) => {
+                    output::notice("the nodes have another store than before; following that one");
+                }
+                Some(FollowEvent::Update(WatchUpdate::Reset(reset))) => {
                     output::notice(&reset.reason);
                 }
-                return self.content.apply(&update, now());
-            }
-            FollowEvent::Settled { changes, is_whole } => {
-                let has_changed = self.content.apply_settled(&changes, is_whole, now());
-                self.report_batches();
-                return has_changed;
-            }
+                _ => {}
+            },
             _ => {}
         }
-        false
+        Ok(false)
+    }
+
+    /// The scopes are checked after each load, so that they explain every key that it lacks.
+    async fn check_scopes(&mut self) -> Result<(), ClientError> {
+        if self.subscription.follow.client().is_none() {
+            return Ok(());
+        }
+        let is_filled = || self.options.once && self.snapshot().is_filled();
+        let has_new_scopes = if self.needs_scopes {
+            !is_filled() && self.subscription.check_scopes().await?
+        } else {
+            self.subscription.look_for_scopes().await
+        };
+        if has_new_scopes {
+            self.subscriber.reload();
+        }
+        if std::mem::take(&mut self.needs_scopes) {
+            self.subscription.confirm();
+        }
+        Ok(())
     }
 
     fn give_up(&mut self) -> Failure {
@@ -258,10 +235,6 @@ impl Follower {
         let timeout = self.options.timeout.unwrap_or_default();
         Failure::with_code(format!("{missing}; gave up after {timeout}"), code)
     }
-}
-
-fn now() -> u64 {
-    SystemClock.now().0
 }
 
 /// Joins changes that follow each other closely.

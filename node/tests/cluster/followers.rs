@@ -388,3 +388,45 @@ async fn commands_move_on_from_a_node_that_is_cut_off_unless_only_it_has_their_w
     assert_eq!(user.output(&["get", "app/a"]), "2");
     assert_eq!(writer.output(&["get", "own"]), "1");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_is_emptied_by_deletes_but_not_by_an_empty_store_with_the_same_cluster_file() {
+    let site = Site::new();
+    site.cluster_file("cluster.kvs");
+    let home = site.home(1, "cluster_file: ../cluster.kvs\n");
+    let node = home.start_ready().await;
+    node.put("app/a", "1").await;
+    let user = User::of(&[&node]);
+    let render = user.render();
+    render.prints("app/a=1 end").await;
+    node.kill();
+    home.wipe();
+    let node = home.start_ready().await;
+    render.reports("none of the keys").await;
+    node.put("app/b", "2").await;
+    render.prints("app/b=2 end").await;
+    node.delete("app/b").await;
+    render.prints("app/a=1 end\napp/b=2 end\nend\n").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_outlast_another_server_that_responds_in_place_of_a_node() {
+    let site = Site::new();
+    let home = site.home(1, "clustering_enabled: false\n");
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let ingress = format!("http://{}", listener.local_addr().unwrap());
+    let page = axum::Router::new().fallback(async || axum::response::Html("<p>Welcome"));
+    let mut server = tokio::task::JoinSet::new();
+    server.spawn(axum::serve(listener, page).into_future());
+    let node = home.start_ready().await;
+    node.put("app/a", "1").await;
+    let user = User::with_servers(&[ingress.clone(), node.url()]);
+    assert_eq!(user.output(&["env", "app"]), "A=1");
+    user.watch(&node).await;
+    assert!(!User::with_servers(&[ingress]).run(&["env", "app"]).status.success());
+    node.stop().await;
+    let render = user.render();
+    render.reports("waiting for the node").await;
+    let _node = home.start_ready().await;
+    render.prints("app/a=1 end").await;
+}

@@ -128,12 +128,10 @@ impl Subscription {
         self.open_stream();
     }
 
-    /// Makes the next connection begin a stream, which continues the present one.
-    pub(super) fn open_stream(&mut self) {
-        match &self.query {
-            Some(query) => self.follow.watch(query.clone()),
-            None if self.purpose == Purpose::ValuesOnce => {}
-            None => self.follow.select(&self.selection),
+    /// For a command that prints changes, makes the next connection begin a stream, which continues the present one.
+    fn open_stream(&mut self) {
+        if let Some(query) = &self.query {
+            self.follow.watch(query.clone());
         }
     }
 
@@ -156,18 +154,25 @@ impl Subscription {
         Ok(has_returned)
     }
 
-    /// Connects again if the scopes have changed. The token is read anew, since the remedy may have been to replace it.
-    async fn look_for_scopes(&mut self) {
+    /// While a scope is missing, returns whether the next connection has other ones. The token is read anew, since the remedy
+    /// may have been to replace it.
+    pub(super) async fn look_for_scopes(&mut self) -> bool {
+        if !self.scopes.is_any_missing() || Instant::now() < self.scopes_due {
+            return false;
+        }
         let url = self.follow.client().map(|client| client.base_url().clone());
         let mut nodes = self.source.list().await.unwrap_or_default().into_iter();
+        let mut have_changed = false;
         if let Some(node) = nodes.find(|node| Some(node.client.base_url()) == url.as_ref())
             && self.scopes.differ_for(&node.client).await
         {
             let placeholder = Follow::new(self.source.clone(), &self.session);
             self.follow = std::mem::replace(&mut self.follow, placeholder).starting_at(node);
             self.open_stream();
+            have_changed = true;
         }
         self.scopes_due = Instant::now() + SCOPE_INTERVAL;
+        have_changed
     }
 
     /// Ends the start: from now on, no failure ends the command.
@@ -186,8 +191,7 @@ impl Subscription {
         }
     }
 
-    /// Returns the next event, or `None` after a failure that the command outlasts or a search for scopes. For values, the wait
-    /// can be dropped and loses nothing.
+    /// Returns the next event, or `None` after a failure that the command outlasts or a search for scopes.
     pub(crate) async fn next_event(&mut self) -> Result<Option<FollowEvent>, Failure> {
         let lacks_scope = self.scopes.is_any_missing() && self.follow.client().is_some();
         let event = tokio::select! {
@@ -197,17 +201,22 @@ impl Subscription {
                 return Ok(None);
             }
         };
-        if let FollowEvent::Failed(error) = event {
-            return self.endure(error).map(|()| None);
-        }
-        if matches!(event, FollowEvent::Connected(_)) {
-            self.scopes.note_connection();
-            if self.purpose == Purpose::Changes {
-                if let Err(error) = self.check_scopes().await {
-                    return self.endure(error).map(|()| None);
-                }
-                self.confirm();
+        let event = self.note(event)?;
+        if matches!(event, Some(FollowEvent::Connected(_))) {
+            if let Err(error) = self.check_scopes().await {
+                return self.endure(error).map(|()| None);
             }
+            self.confirm();
+        }
+        Ok(event)
+    }
+
+    /// Reports what an event shows about the node. Returns the event, unless it is a failure.
+    pub(super) fn note(&mut self, event: FollowEvent) -> Result<Option<FollowEvent>, Failure> {
+        match event {
+            FollowEvent::Failed(error) => return self.endure(error).map(|()| None),
+            FollowEvent::Connected(_) => self.scopes.note_connection(),
+            _ => {}
         }
         self.report_contact();
         Ok(Some(event))
@@ -231,16 +240,22 @@ impl Subscription {
     ///
     /// Only during the start.
     pub(crate) fn endure(&mut self, error: ClientError) -> CommandResult {
-        // A response with the status 200 that is not of this API comes from another program.
-        let is_refused = error.class() == ErrorClass::Refused || error.status() == Some(200);
+        // Another server has responded. The address may be wrong, or that of an ingress which lacks its route for now.
+        let is_misrouted = matches!(
+            error,
+            ClientError::UnexpectedAnswer { status: 200 | 300..=399 | 404 | 405, .. }
+        );
+        let is_refused = error.class() == ErrorClass::Refused && !is_misrouted;
         let failures = self.follow.failures();
-        let mut ends_start = match self.purpose {
-            Purpose::Changes => is_refused || failures >= self.address_count,
-            Purpose::Values => is_refused,
-            Purpose::ValuesOnce => {
-                is_refused || (error.class() == ErrorClass::Behind && failures >= ATTEMPTS_ONCE)
-            }
-        };
+        let mut ends_start = is_refused
+            || match self.purpose {
+                Purpose::Changes => failures >= self.address_count,
+                Purpose::Values => false,
+                Purpose::ValuesOnce if is_misrouted => failures >= self.address_count,
+                Purpose::ValuesOnce => {
+                    error.class() == ErrorClass::Behind && failures >= ATTEMPTS_ONCE
+                }
+            };
         // The text of a problem has the id of its request, and so differs each time.
         let mut cause = error.problem().map(|problem| problem.kind.clone());
         let lacks_scope = error.code() == Some(ErrorCode::ScopeMissing);
