@@ -29,8 +29,9 @@ use crate::{CommandResult, Failure};
 /// Write files from templates that read keys, and write them again when the keys change.
 ///
 /// Templates are in the language of Jinja. get('a/b') is the value of a key, and get('a/b', default=1) may be missing; tree('a')
-/// has all values below a prefix as nested maps, keys('a') their keys. A file is replaced as a whole, and only if its text
-/// changes. While a key without a default is missing, or no node can be reached, the old file stays. A write, --check or
+/// has all values below a prefix as nested maps, keys('a') their keys. getenv('NAME') reads an environment variable, and the
+/// filter fromyaml parses a value. A file is replaced as a whole, and only if its text changes.
+/// While a key without a default is missing, or no node can be reached, the old file stays. A write, --check or
 /// --exec that fails is repeated until it succeeds.
 #[derive(Debug, Args)]
 #[command(after_help = "\

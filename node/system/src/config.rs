@@ -107,6 +107,11 @@ fn at_home(path: PathBuf, home: Option<&Path>) -> PathBuf {
     kvs_config::expand(&path, home).ok().flatten().unwrap_or(path)
 }
 
+/// Returns a variable that a user's template names.
+pub fn variable(name: &str) -> Result<String, std::env::VarError> {
+    std::env::var(name)
+}
+
 /// Returns the variables of AWS.
 pub fn aws_variables() -> Vec<(String, String)> {
     let text = |os: std::ffi::OsString| os.into_string().ok();

@@ -238,6 +238,21 @@ mod tests {
     }
 
     #[test]
+    fn yaml_is_parsed_with_its_digits_whether_or_not_it_was_deployed_as_text() {
+        let template = "{% set db = (get('a') | fromyaml).db %}{{ db.version }} {{ db.port + 1 }}";
+        let yaml = |text: &'static str| StoredValue::bytes("application/yaml", text);
+        for value in [
+            yaml("\u{feff}db:\r\n  version: 1.10\r\n  port: 1\r\n"),
+            json(r#"{"db": {"version": 1.10, "port": 1}}"#),
+        ] {
+            assert_eq!(render(template, [("a", value)]).unwrap(), "1.10 2");
+        }
+        assert!(matches!(render(template, []), Err(RenderError::Missing(_))));
+        let error = render(template, [("a", yaml("a: 1\nb: c: d"))]).unwrap_err().to_string();
+        assert!(error.contains("line 2") && error.contains("t.j2:1"), "{error}");
+    }
+
+    #[test]
     fn a_missing_key_has_a_default_or_is_an_error_with_its_line() {
         let optional =
             "{{ get('a', default=1) }}{{ get('a') | default(2) }}{{ get('a') is defined }}";

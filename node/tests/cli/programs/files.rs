@@ -55,7 +55,7 @@ fn the_missing_target_of_a_link_is_created_if_its_folder_exists() {
     symlink("loop", node.machine.path("loop")).unwrap();
     let refused = |target| node.kvs(["render", target, "--once"]).assert().code(1);
     one_line(&refused("a.j2:link"), ["cannot write link", "run does not exist"]);
-    one_line(&refused("a.j2:run/a"), ["cannot write run/a", "run does not exist"]);
+    one_line(&refused("a.j2:a.j2/a"), ["cannot write a.j2/a", "cannot create the folder a.j2"]);
     one_line(&refused("a.j2:loop"), ["cannot write loop"]);
     one_line(&refused("a.j2:run/"), ["cannot write run/"]);
     fs::create_dir(node.machine.path("run")).unwrap();
@@ -121,4 +121,14 @@ fn two_templates_for_a_file_are_reported_and_a_file_may_be_its_own() {
     let own = node.machine.file("etc/own", "{{ 1 + 1 }}");
     node.kvs(["render", "etc/own:link/own", "--once"]).assert().success();
     assert_eq!(std::fs::read_to_string(own).unwrap(), "2");
+}
+
+#[test]
+fn a_template_reads_variables_and_its_folder_is_created() {
+    let node = node();
+    node.machine.file("b.j2", "{{ getenv('POD') }} {{ getenv('ZONE', default='none') }}");
+    let render = || node.kvs(["render", "b.j2:run/app/b", "--once"]);
+    one_line(&render().assert().code(1), ["POD is not set", "b.j2:1"]);
+    render().env("POD", "{{web}}").assert().success();
+    assert_eq!(words(&node.machine, "run/app/b"), "{{web}} none");
 }

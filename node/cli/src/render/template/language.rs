@@ -1,5 +1,7 @@
 //! The language of templates: that of Jinja, for plain text.
 
+use std::env::VarError;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use minijinja::syntax::SyntaxConfig;
@@ -29,6 +31,8 @@ pub(super) fn environment<'a>(undefined: UndefinedBehavior) -> Environment<'a> {
     environment.add_filter("b64encode", encode_base64);
     environment.add_filter("b64decode", decode_base64);
     environment.add_filter("quote", quote);
+    // Templates often have a variable named `env`, and test whether it is defined.
+    environment.add_function("getenv", variable);
     environment
 }
 
@@ -80,6 +84,18 @@ fn from_json(text: &str) -> Result<Value, Error> {
     let parsed = serde_json::from_str::<serde_json::Value>(text);
     let parsed = parsed.map_err(|error| invalid(format!("this is not JSON: {error}")))?;
     Ok(Value::from(Serde(parsed)))
+}
+
+/// A variable of this process. Unlike a key, a missing one is an error at once, since it cannot appear later.
+#[expect(clippy::needless_pass_by_value, reason = "functions get their options like this")]
+fn variable(name: &str, options: Kwargs) -> Result<Value, Error> {
+    let default = options.has("default").then(|| options.get("default")).transpose()?;
+    options.assert_all_used()?;
+    match kvs_system::config::variable(name) {
+        Ok(text) => Ok(text.into()),
+        Err(VarError::NotPresent) => default.ok_or_else(|| invalid(format!("the environment variable {name} is not set; set it, or use getenv('{name}', default=…)"))),
+        Err(VarError::NotUnicode(_)) => Err(invalid(format!("the environment variable {name} is not in UTF-8"))),
+    }
 }
 
 fn encode_base64(value: &Value) -> Result<Value, Error> {

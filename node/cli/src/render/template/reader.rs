@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use kvs_client::Value as StoredValue;
+use kvs_formats::import::Syntax;
 use kvs_types::Key;
-use minijinja::value::{Kwargs, Value};
+use minijinja::value::{Kwargs, Value, ValueKind};
 use minijinja::{Environment, Error};
 
 use super::json::Digits;
@@ -14,6 +15,8 @@ use crate::follow::{Selection, Snapshot};
 
 /// The member of a tree that has the value of a key with others below it. No segment can have this name.
 const OWN_VALUE: &str = "_value";
+/// The most bytes that the aliases of YAML may add.
+const MAX_EXPANSION: usize = 16 << 20;
 
 /// What a template has read.
 #[derive(Debug)]
@@ -55,6 +58,8 @@ impl Reader {
         environment.add_function("tree", move |prefix: String| reader.tree(&prefix));
         let reader = self.clone();
         environment.add_function("keys", move |prefix: String| reader.keys(&prefix));
+        let reader = self.clone();
+        environment.add_filter("fromyaml", move |value: Value| reader.parse_yaml(value));
     }
 
     pub(super) fn reads(&self) -> MutexGuard<'_, Reads> {
@@ -102,6 +107,21 @@ impl Reader {
     fn keys(&self, prefix: &str) -> Result<Vec<String>, Error> {
         let prefix = self.read_below(prefix)?;
         Ok(self.snapshot.below(prefix).map(|entry| entry.key.to_owned()).collect())
+    }
+
+    /// A value that is no text stays as it is, so the template also works once its file is deployed with `--parse`.
+    fn parse_yaml(&self, value: Value) -> Result<Value, Error> {
+        if value.kind() == ValueKind::Bytes {
+            return Err(invalid("this YAML is not in UTF-8".to_owned()));
+        }
+        let Some(text) = value.as_str() else { return Ok(value) };
+        let unusable = |reason: String| invalid(format!("cannot read the value as YAML: {reason}"));
+        let json = Syntax::Yaml
+            .to_json(text.trim_start_matches('\u{feff}'), MAX_EXPANSION)
+            .map_err(unusable)?;
+        self.digits
+            .parse(json.get(), &mut self.reads().numbers)
+            .map_err(|error| unusable(error.to_string()))
     }
 
     /// JSON as its value, text as a string, and other bytes as they are.

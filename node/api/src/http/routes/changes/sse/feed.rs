@@ -114,7 +114,7 @@ impl Feed {
             match self.watcher.read(CHUNK).await? {
                 Some(batch) => self.add(batch, &mut chunk)?,
                 None => {
-                    self.reset(self.watcher.node().reset_cause(self.watcher.cursor())?, &mut chunk)
+                    self.reset(self.watcher.node().reset_cause(self.watcher.cursor())?, &mut chunk);
                 }
             }
             // After a read, so that the id of an idle stream does not grow old.
