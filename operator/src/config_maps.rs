@@ -26,8 +26,6 @@ use serde_json::{Value, json};
 use thiserror::Error;
 
 use self::connections::Connections;
-use self::copies::Current;
-use self::values::Keys;
 use crate::api_error::{describe, error_chain, is_permanent, is_reportable, is_too_large};
 use crate::context::{self, Context};
 use crate::lease_guard::LeaseExpired;
@@ -106,10 +104,7 @@ struct ConfigMapReconciler<'a> {
 impl ConfigMapReconciler<'_> {
     async fn run(&self) -> Result<Action, Error> {
         let (ready, copied, again) = match self.sync().await {
-            Ok((copied, valid_for)) => {
-                let again = self.requeue_settled().min(valid_for.max(REQUEUE_WAITING));
-                (copied.ready(self.map), Some(copied), again)
-            }
+            Ok((ready, copied)) => (ready, Some(copied), self.requeue_settled()),
             Err(SyncError::NotReady(ready)) => (ready, None, REQUEUE_WAITING),
             Err(SyncError::Node(error)) => {
                 self.connections.report(self.map, &error).await;
@@ -137,27 +132,34 @@ impl ConfigMapReconciler<'_> {
         }
     }
 
-    /// Also returns when the keys have to be read again without a change.
-    async fn sync(&self) -> Result<(Copied, Duration), SyncError> {
+    async fn sync(&self) -> Result<(ReadyCondition, Copied), SyncError> {
         config_map::check_prefix(self.map)?;
         let live = self.released_object().await?;
         let source = self.connections.source(self.ctx, self.map).await?;
         if self.map.spec.source == ConfigSource::ConfigMap {
             // Writes are decided by what the node has now, with the last ones of the operator.
             let client = source.client().with_optional_session();
-            let keys = Keys::new(self.map, &values::read(&client, self.map).await?)?;
+            let keys = source.copies.read(&client, self.map).await?;
             let copied =
                 self.update_keys(&client, source.site.as_ref(), &keys.values, live).await?;
-            return Ok((copied, REQUEUE_SETTLED));
+            return Ok((copied.ready(self.map), copied));
         }
-        let Current { keys, newer_than_node: newer, is_whole, valid_for } =
-            source.current(self.map).await?;
-        let store = Store { timestamps: keys.timestamps, ..source.store };
+        let (mut keys, current) = source.current(self.map).await?;
+        if let Some(live) = &live {
+            keys.add_awaited(&source.client(), self.map, live).await?;
+        }
+        let store =
+            Store { timestamps: keys.timestamps, cursor: current.cursor.clone(), ..source.store };
         let copied = self.update_object(&keys.values, &store, live).await?;
-        match newer.first() {
+        let mut ready = copied.ready(self.map);
+        // An edge is made to work offline, so this is no reason to be unready.
+        if current.is_stale {
+            ready.message += "; the cluster is an edge that is not in sync with its hub";
+        }
+        match &current.newer_than_node {
             Some(key) => Err(newer_than_node(self.map, key).into()),
-            None if !is_whole => Err(batch_unproven(self.map).into()),
-            None => Ok((copied, valid_for)),
+            None if !current.is_whole => Err(batch_unproven(self.map).into()),
+            None => Ok((ready, copied)),
         }
     }
 

@@ -20,7 +20,7 @@ use crate::ready::{ReadyCondition, awaiting_owner};
 use crate::status::time;
 
 pub use self::object::{HASH, ObjectStep, Store, check_type, data_of, next, release};
-pub use self::timestamps::Timestamps;
+pub use self::timestamps::{Position, Timestamps};
 
 /// User of a cluster that can access the prefixes of its `KvsConfigMap`s and nothing else. Each site has its own.
 pub const USER: &str = "kvs-operator:config-maps";

@@ -2,14 +2,13 @@
 //! the streams of a caller.
 
 use std::collections::{HashMap, HashSet};
-use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use futures_util::{Stream, StreamExt as _, stream};
+use futures_util::{Stream, stream};
 use kube::ResourceExt as _;
 use kube::runtime::reflector::{ObjectRef, Store};
-use kvs_client::{ChangesQuery, Client, ClientError, Follow, FollowEvent, WatchUpdate};
+use kvs_client::{Client, ClientError, Follow, FollowEvent, Subscriber, SubscriberEvent};
 use kvs_operator_core::config_map::{self, Timestamps, USER};
 use kvs_operator_core::crd::{KvsConfigMap, Site};
 use kvs_operator_core::ready::ReadyCondition;
@@ -17,13 +16,14 @@ use tokio::sync::Mutex as AsyncMutex;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use super::SyncError;
 use super::copies::{Copies, Current};
 use super::pods::{self, Pods};
+use super::values::Keys;
 use crate::context::Context;
 use crate::nodes::{AUTH_DISABLED, ApiError, NodeApi};
 use crate::observe::{ClusterHandle, find_cluster};
@@ -38,6 +38,10 @@ const BATCH_TIME: Duration = Duration::from_millis(100);
 const RETRY: Duration = Duration::from_secs(4);
 /// How often to check whether the cluster still has a `KvsConfigMap`.
 const IDLE_CHECK: Duration = Duration::from_mins(1);
+/// It includes the 10 seconds in which a node has to prove that its batches are whole.
+const LOAD_TIMEOUT: Duration = Duration::from_secs(30);
+/// Seconds for which a node may wait for what was read before. Between nodes in contact, that takes milliseconds.
+const SESSION_WAIT: u32 = 1;
 
 type Maps = Store<MaybeReadable<KvsConfigMap>>;
 type Trigger = ObjectRef<MaybeReadable<KvsConfigMap>>;
@@ -84,8 +88,7 @@ pub(super) struct Source {
     client: watch::Receiver<Client>,
     pub(super) store: config_map::Store,
     pub(super) site: Option<Site>,
-    /// Changes wait while one of the copies is read.
-    copies: Arc<AsyncMutex<Copies>>,
+    pub(super) copies: Arc<Copies>,
     /// Cancelled once the connection is no longer usable.
     end: CancellationToken,
 }
@@ -96,17 +99,22 @@ impl Source {
     }
 
     /// The values of a `KvsConfigMap` whose source is the cluster.
-    pub(super) async fn current(&self, map: &KvsConfigMap) -> Result<Current, SyncError> {
-        let current = Box::pin(async {
-            // The node does not change while this is held.
-            let mut copies = self.copies.lock().await;
-            copies.current(&self.client(), map).await
-        });
+    pub(super) async fn current(
+        &self,
+        map: &KvsConfigMap,
+    ) -> Result<(Keys, Arc<Current>), SyncError> {
+        let client = self.client().with_session_wait(SESSION_WAIT).with_optional_session();
+        let current = Box::pin(timeout(LOAD_TIMEOUT, self.copies.current(&client, map)));
         // A read from a frozen node must not delay the next connection.
-        self.end.run_until_cancelled(current).await.unwrap_or_else(|| {
-            let text = format!("the connection to {} has ended", map.spec.cluster);
-            Err(ReadyCondition::not_ready("ClusterUnreachable", text).into())
-        })
+        let text = match self.end.run_until_cancelled(current).await {
+            Some(Ok(current)) => return current,
+            Some(Err(_elapsed)) => format!(
+                "the node of {} has not delivered the keys; it may be cut off",
+                map.spec.cluster
+            ),
+            None => format!("the connection to {} has ended", map.spec.cluster),
+        };
+        Err(ReadyCondition::not_ready("ClusterUnreachable", text).into())
     }
 }
 
@@ -215,22 +223,14 @@ impl Connections {
         let first = pods.endpoint(&found, &node).await?;
         let mut client = first.client.clone();
         let store = store(&found, node.id());
-        let mut copies: Arc<AsyncMutex<Copies>> = Arc::default();
+        let mut copies: Arc<Copies> = Arc::default();
         // The values of an earlier store must not pass for those of this one.
         if let Some(last) = last.filter(|last| store.members.contains(&last.store.node)) {
             (client, copies) = (client.with_session_of(&last.client()), last.copies);
         }
-        // Everything that changes after this is reported, and everything before it is read. The scopes of the token
-        // limit the stream to the prefixes of the `KvsConfigMap`s.
-        let query = ChangesQuery::new([""]).with_values(true).after(copies.lock().await.cursor());
         let mut follow =
             Follow::new(Arc::new(pods), &client.with_optional_session()).starting_at(first);
-        follow.watch_settled(query);
-        if let FollowEvent::Failed(error) = follow.next_event().await {
-            return Err(super::unavailable(name, &error).into());
-        }
-        follow.finish_start();
-        copies.lock().await.note_reconnect();
+        open(&mut follow, &copies).await.map_err(|error| super::unavailable(name, &error))?;
         let (end, (sender, client)) = (CancellationToken::new(), watch::channel(client));
         let follower = Follower {
             cluster: cluster.clone(),
@@ -241,13 +241,26 @@ impl Connections {
             end: end.clone(),
         };
         let mut tasks = JoinSet::new();
-        tasks.spawn(follower.run(events(follow)));
+        tasks.spawn(follower.run(follow));
         Ok(Connection {
             source: Source { client, store, site, copies, end },
             scopes,
             _tasks: tasks,
         })
     }
+}
+
+/// Opens the stream, which begins with all keys.
+async fn open(follow: &mut Follow, copies: &Copies) -> Result<(), ClientError> {
+    let mut subscriber = copies.subscriber.lock().await;
+    copies.reload(&mut subscriber);
+    while follow.client().is_none() {
+        if let SubscriberEvent::Stream(FollowEvent::Failed(error)) = subscriber.next(follow).await {
+            return Err(error);
+        }
+    }
+    follow.finish_start();
+    Ok(())
 }
 
 fn maps_of(maps: &Maps, cluster: &ClusterName) -> Vec<Arc<MaybeReadable<KvsConfigMap>>> {
@@ -260,7 +273,7 @@ fn store(cluster: &ClusterHandle, node: Uuid) -> config_map::Store {
     let peers =
         member.flat_map(|member| member.peers.keys().filter(|peer| member.has_known(**peer)));
     let members = peers.copied().chain([node]).collect();
-    config_map::Store { node, members, timestamps: Timestamps::new() }
+    config_map::Store { node, members, timestamps: Timestamps::new(), cursor: None }
 }
 
 /// Gives the operator's user these scopes and no others, and returns a token for it. There is no token if
@@ -284,58 +297,77 @@ async fn authenticate(
     Ok(Some(account::issue(node, name, None).await?.token))
 }
 
-/// An event with the cursor after it, unless changes before that are still to come.
-type Event = (FollowEvent, Option<String>);
+/// What advances a subscriber.
+trait Events: Send {
+    fn next_for(
+        &mut self,
+        subscriber: &mut Subscriber,
+    ) -> impl Future<Output = SubscriberEvent> + Send;
+}
 
-fn events(follow: Follow) -> impl Stream<Item = Event> + Send {
-    stream::unfold(follow, async |mut follow| {
-        let event = follow.next_event().await;
-        let cursor = follow.cursor().filter(|_| !follow.holds_changes()).map(str::to_owned);
-        Some(((event, cursor), follow))
-    })
+impl Events for Follow {
+    async fn next_for(&mut self, subscriber: &mut Subscriber) -> SubscriberEvent {
+        subscriber.next(self).await
+    }
 }
 
 /// Applies changes, and triggers the `KvsConfigMap`s whose keys they concern.
 struct Follower {
     cluster: ClusterName,
     maps: Maps,
-    copies: Arc<AsyncMutex<Copies>>,
+    copies: Arc<Copies>,
     changed: UnboundedSender<Trigger>,
     client: watch::Sender<Client>,
     end: CancellationToken,
 }
 
 impl Follower {
-    async fn run(self, events: impl Stream<Item = Event> + Send) {
-        let mut events = pin!(events);
+    async fn run(self, mut events: impl Events) {
+        let mut subscriber = self.copies.subscriber.lock().await;
         // The new node may have other values, or the new token other rights.
         let mut due: HashSet<Trigger> = self.select(|_map| true).collect();
         let mut next = Instant::now() + INTERVAL;
         let mut idle_check = kvs_system::time::ticks(IDLE_CHECK);
+        // The condition of each `KvsConfigMap` shows these.
+        let state = |subscriber: &Subscriber| {
+            (subscriber.is_whole(), subscriber.is_stale(), subscriber.newer_than_node().count())
+        };
         loop {
+            let before = state(&subscriber);
             tokio::select! {
-                Some((event, cursor)) = events.next() => {
-                    let Some(concerned) = self.apply(event, cursor).await else { break };
+                event = events.next_for(&mut subscriber) => {
+                    let Some(concerned) = self.apply(event, &subscriber) else { break };
                     if due.is_empty() {
                         next = next.max(Instant::now() + BATCH_TIME);
                     }
                     due.extend(concerned);
+                    if state(&subscriber) != before {
+                        due.extend(self.select(|_map| true));
+                    }
                 }
                 () = sleep_until(next), if !due.is_empty() => {
+                    self.copies.publish(&subscriber, |name| due.iter().any(|map| map.name == name));
                     self.trigger(due.drain());
                     next = Instant::now() + INTERVAL;
                 }
+                () = self.copies.reselected.notified() => {
+                    // Many are added together at the start, and each new selection begins a load.
+                    sleep(BATCH_TIME).await;
+                    subscriber.select(self.copies.selection());
+                    self.copies.publish(&subscriber, |_name| false);
+                }
                 () = self.end.cancelled() => break,
                 _ = idle_check.tick() => {
-                    let maps = maps_of(&self.maps, &self.cluster);
-                    let mut copies = self.copies.lock().await;
-                    copies.retain(maps.iter().filter_map(|map| map.0.as_ref().ok()));
-                    if maps.is_empty() {
+                    let names: HashSet<_> = self.select(|_map| true).map(|map| map.name).collect();
+                    self.copies.retain(|name| names.contains(name));
+                    if names.is_empty() {
                         break;
                     }
                 }
             }
         }
+        subscriber.select(self.copies.selection());
+        drop(subscriber);
         self.end.cancel();
         sleep(INTERVAL).await;
         self.trigger(self.select(|_map| true));
@@ -343,28 +375,27 @@ impl Follower {
 
     /// Returns the `KvsConfigMap`s that an event concerns, or `None` after a failure. The next connection then finds the
     /// nodes anew, and gets a new token.
-    async fn apply(&self, event: FollowEvent, cursor: Option<String>) -> Option<Vec<Trigger>> {
-        let mut copies = self.copies.lock().await;
-        let was_unproven = copies.is_unproven();
-        copies.apply(&event, cursor);
-        Some(match event {
-            FollowEvent::Settled { changes, .. } => {
-                let has_change = |map: &KvsConfigMap| {
-                    changes.iter().any(|full| config_map::includes(map, &full.change.key))
-                };
-                // The condition of each shows whether the stream is proven.
-                let concerns_all = was_unproven != copies.is_unproven();
-                self.select(|map| concerns_all || has_change(map)).collect()
+    fn apply(&self, event: SubscriberEvent, subscriber: &Subscriber) -> Option<Vec<Trigger>> {
+        match event {
+            SubscriberEvent::Loaded => {
+                self.copies.publish(subscriber, |_name| false);
+                return Some(self.select(|_map| true).collect());
             }
-            FollowEvent::Update(WatchUpdate::Reset(_)) => self.select(|_map| true).collect(),
-            FollowEvent::Update(_) | FollowEvent::Leaving => Vec::new(),
-            FollowEvent::Connected(node) => {
+            SubscriberEvent::Changed(keys) if !keys.is_empty() => {
+                return Some(
+                    self.select(|map| keys.iter().any(|key| config_map::includes(map, key)))
+                        .collect(),
+                );
+            }
+            SubscriberEvent::Stream(FollowEvent::Connected(node)) => {
                 self.client.send_modify(|client| *client = node.client.with_session_of(client));
-                copies.note_reconnect();
-                self.select(|_map| true).collect()
             }
-            _ => return None,
-        })
+            SubscriberEvent::Stream(FollowEvent::Failed(_) | FollowEvent::StoreReplaced) => {
+                return None;
+            }
+            _ => {}
+        }
+        Some(Vec::new())
     }
 
     fn select(&self, is_it: impl Fn(&KvsConfigMap) -> bool) -> impl Iterator<Item = Trigger> {
@@ -383,9 +414,10 @@ impl Follower {
 
 #[cfg(test)]
 mod tests {
+    use futures_util::StreamExt as _;
     use http::StatusCode;
     use kube::runtime::{reflector, watcher};
-    use kvs_client::{Change, ChangeOp, Endpoint, Reset};
+    use kvs_client::{Endpoint, WatchUpdate};
     use serde_json::json;
     use tokio::sync::mpsc::UnboundedReceiver;
 
@@ -423,20 +455,14 @@ mod tests {
         (Follower { cluster, maps, copies, changed, client, end }, receiver)
     }
 
-    fn change(key: &str) -> Event {
-        let change = Change {
-            op: ChangeOp::Put,
-            key: key.to_owned(),
-            uuid: Uuid::nil(),
-            timestamp: 0,
-            origin: Uuid::nil(),
-            expires: None,
-            cursor: String::new(),
-        };
-        (
-            FollowEvent::Settled { changes: vec![change.into()], is_whole: true },
-            Some(key.to_owned()),
-        )
+    impl Events for UnboundedReceiver<SubscriberEvent> {
+        async fn next_for(&mut self, _subscriber: &mut Subscriber) -> SubscriberEvent {
+            self.recv().await.unwrap()
+        }
+    }
+
+    fn change(key: &str) -> SubscriberEvent {
+        SubscriberEvent::Changed(vec![key.to_owned()])
     }
 
     async fn receive(receiver: &mut UnboundedReceiver<Trigger>, count: usize) -> Vec<String> {
@@ -452,9 +478,8 @@ mod tests {
     async fn a_change_triggers_the_config_maps_that_include_it() {
         let (follower, mut triggered) =
             follower(maps(&[("db", "shop"), ("db", "home"), ("other", "away")]));
-        let (sender, mut changes) = unbounded_channel();
-        let events = stream::poll_fn(move |context| changes.poll_recv(context));
-        let (end, copies) = (follower.end.clone(), follower.copies.clone());
+        let (sender, events) = unbounded_channel();
+        let end = follower.end.clone();
         let current = follower.client.subscribe();
         current.borrow().join_session("seen");
         let mut tasks = JoinSet::new();
@@ -469,24 +494,19 @@ mod tests {
         assert!(began.elapsed() <= INTERVAL, "{:?}", began.elapsed());
         sender.send(change("home/a")).unwrap();
         assert_eq!(receive(&mut triggered, 1).await, ["home"]);
-        sender.send((FollowEvent::Settled { changes: Vec::new(), is_whole: false }, None)).unwrap();
-        assert_eq!(receive(&mut triggered, 2).await, ["home", "shop"]);
-        sender.send((FollowEvent::Update(WatchUpdate::CutOff(Duration::ZERO)), None)).unwrap();
-        // After an unknown cursor, as after the end of the stream, everything is read again.
-        let reset = Reset { reason: String::new(), cursor: String::new() };
-        sender.send((FollowEvent::Update(WatchUpdate::Reset(reset)), None)).unwrap();
-        assert_eq!(receive(&mut triggered, 2).await, ["home", "shop"]);
+        let report = |event| sender.send(SubscriberEvent::Stream(event)).unwrap();
+        report(FollowEvent::Update(WatchUpdate::CutOff(Duration::ZERO)));
         // Reads follow the stream to a better node, in the same session and without a new connection.
-        sender.send((FollowEvent::Leaving, None)).unwrap();
-        sender.send((FollowEvent::Connected(Endpoint::new("", client(SECOND))), None)).unwrap();
+        report(FollowEvent::Leaving);
+        report(FollowEvent::Connected(Endpoint::new("", client(SECOND))));
+        sender.send(SubscriberEvent::Loaded).unwrap();
         assert_eq!(receive(&mut triggered, 2).await, ["home", "shop"]);
         assert_eq!(current.borrow().base_url().as_str(), SECOND);
         assert_eq!(current.borrow().session().as_deref(), Some("seen"));
         assert!(!end.is_cancelled());
-        sender.send((FollowEvent::Failed(ClientError::Token), Some("last".to_owned()))).unwrap();
+        report(FollowEvent::Failed(ClientError::Token));
         assert_eq!(receive(&mut triggered, 2).await, ["home", "shop"]);
         tasks.join_all().await;
-        assert_eq!(copies.lock().await.cursor(), Some("last"));
         assert!(end.is_cancelled() && triggered.recv().await.is_none());
     }
 
@@ -508,6 +528,7 @@ mod tests {
                 node: Uuid::nil(),
                 members: [].into(),
                 timestamps: Timestamps::new(),
+                cursor: None,
             },
             site: None,
             copies: Arc::default(),
@@ -525,7 +546,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_cluster_without_config_maps_is_not_followed() {
         let (follower, mut triggered) = follower(maps(&[("other", "away")]));
-        follower.run(stream::pending()).await;
+        let (_sender, events) = unbounded_channel();
+        follower.run(events).await;
         assert!(triggered.recv().await.is_none());
     }
 }

@@ -6,7 +6,7 @@ use futures_util::TryStreamExt as _;
 use kvs_client::{
     Client, ClientError, PageOptions, Selection, Stored, TreeItem, TreeOptions, Value,
 };
-use kvs_operator_core::config_map::{KeyChanges, Timestamps, Values, check_size};
+use kvs_operator_core::config_map::{KeyChanges, Position, Timestamps, Values, check_size};
 use kvs_operator_core::crd::{ConfigSource, KvsConfigMap};
 use kvs_operator_core::ready::ReadyCondition;
 
@@ -39,6 +39,37 @@ impl Keys {
         }
         check_size(map, values.values().map(Vec::len).sum())?;
         Ok(Self { values, timestamps })
+    }
+
+    /// Gives the earliest timestamp to each key of an object that is absent only because the node has yet to receive it. After a
+    /// restart of the operator, only the object knows of such writes.
+    pub(super) async fn add_awaited(
+        &mut self,
+        client: &Client,
+        map: &KvsConfigMap,
+        object: &serde_json::Value,
+    ) -> Result<(), ClientError> {
+        let Position { mut written, cursor: Some(cursor) } = Position::of(object) else {
+            return Ok(());
+        };
+        let (selection, client) =
+            (selection(map), client.with_session_wait(0).with_optional_session());
+        let key = |name: &str| format!("{}/{name}", map.spec.prefix);
+        written
+            .retain(|name, _| !self.timestamps.contains_key(name) && selection.has_key(&key(name)));
+        if written.is_empty() || !client.is_behind_cursor(&selection, &cursor).await? {
+            return Ok(());
+        }
+        for (name, time) in written {
+            let ended = match client.get(&key(&name)).await {
+                Err(error) if is_absent(&error) => {
+                    error.problem().and_then(|problem| problem.since)
+                }
+                stored => stored.map(|_arrived| None)?,
+            };
+            self.timestamps.extend((ended < Some(time)).then_some((name, 0)));
+        }
+        Ok(())
     }
 }
 
@@ -84,14 +115,6 @@ pub(super) async fn read(
     Ok(values)
 }
 
-/// Fails if the values do not fit into an object.
-pub(super) fn check_fit<'a>(
-    map: &KvsConfigMap,
-    values: impl Iterator<Item = &'a Value>,
-) -> Result<(), ReadyCondition> {
-    check_size(map, values.map(|value| content(value).len()).sum())
-}
-
 fn is_absent(error: &ClientError) -> bool {
     error.problem().is_some_and(|problem| problem.status == 404)
 }
@@ -135,7 +158,39 @@ pub(super) async fn write(
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+    use wiremock::{Mock, MockServer, ResponseTemplate, matchers::path};
+
     use super::*;
+
+    #[tokio::test]
+    async fn an_absent_key_is_awaited_if_the_node_is_behind_and_has_no_later_delete() {
+        let spec = serde_json::from_value(json!({ "cluster": "db", "prefix": "shop" })).unwrap();
+        let map = KvsConfigMap::new("web", spec);
+        let notes = json!({ "kvs.kalzu.dev/written": r#"{"a":5}"#, "kvs.kalzu.dev/cursor": "c" });
+        let object = json!({ "metadata": { "annotations": notes } });
+        for (behind, since, is_awaited) in [
+            (true, None, true),
+            (true, Some(4), true),
+            (true, Some(6), false),
+            (false, None, false),
+        ] {
+            let node = MockServer::start().await;
+            let page = ResponseTemplate::new(200)
+                .set_body_json(json!({ "items": [], "cursor": "d", "behind": behind }));
+            Mock::given(path("/kv/shop/_changes")).respond_with(page).mount(&node).await;
+            let problem =
+                json!({ "type": "", "title": "", "detail": "", "status": 404, "since": since });
+            let absent = ResponseTemplate::new(404)
+                .set_body_raw(problem.to_string(), "application/problem+json");
+            Mock::given(path("/kv/shop/a")).respond_with(absent).mount(&node).await;
+            let mut keys = Keys::new(&map, &BTreeMap::new()).unwrap();
+            keys.add_awaited(&Client::new(&node.uri(), None).unwrap(), &map, &object)
+                .await
+                .unwrap();
+            assert_eq!(keys.timestamps.get("a"), is_awaited.then_some(&0), "{behind} {since:?}");
+        }
+    }
 
     #[test]
     fn values_are_read_as_programs_need_them_and_written_back() {

@@ -6,7 +6,7 @@ use k8s_openapi::ByteString;
 use serde_json::{Map, Value, json};
 use uuid::Uuid;
 
-use super::timestamps::{self, Timestamps, WRITTEN};
+use super::timestamps::{self, CURSOR, Timestamps, WRITTEN};
 use super::{Data, listed, no_keys, object_name};
 use crate::build::hash;
 use crate::crd::{KvsConfigMap, ObjectKind};
@@ -34,6 +34,8 @@ pub struct Store {
     pub members: BTreeSet<Uuid>,
     /// Of the values that were read.
     pub timestamps: Timestamps,
+    /// The position of the stream at which it had these values.
+    pub cursor: Option<String>,
 }
 
 /// How an object belongs to its `KvsConfigMap`.
@@ -89,7 +91,11 @@ pub fn next(
     }
     let mut metadata = Map::new();
     for field in ["labels", "annotations"] {
-        let changes = changed_fields(&wanted["metadata"][field], &live["metadata"][field]);
+        let mut changes = changed_fields(&wanted["metadata"][field], &live["metadata"][field]);
+        // The cursor also moves while the values stay.
+        if !changes.contains_key(WRITTEN) {
+            changes.remove(CURSOR);
+        }
         if !changes.is_empty() {
             metadata.insert(field.to_owned(), changes.into());
         }
@@ -277,6 +283,9 @@ fn object(
     let metadata = &mut object["metadata"];
     metadata["annotations"][SOURCE] = json!(format!("{node}/{}", spec.prefix));
     metadata["annotations"][WRITTEN] = json!(timestamps::annotation(&store.timestamps));
+    if let Some(cursor) = &store.cursor {
+        metadata["annotations"][CURSOR] = json!(cursor);
+    }
     if ownership == Ownership::Adopted {
         metadata["annotations"][ADOPTED_BY] = json!(map.metadata.name);
     } else {

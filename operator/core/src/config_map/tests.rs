@@ -93,7 +93,7 @@ fn an_object_has_at_most_one_mebibyte() {
 /// A store whose only node has this number.
 fn store(node: u128) -> Store {
     let node = Uuid::from_u128(node);
-    Store { node, members: [node].into(), timestamps: Timestamps::new() }
+    Store { node, members: [node].into(), timestamps: Timestamps::new(), cursor: None }
 }
 
 fn created(map: &KvsConfigMap, data: &Data) -> Value {
@@ -393,4 +393,21 @@ fn only_the_owner_site_writes_keys() {
         assert_eq!(writes(other, owner, &Values::new()), Err("AwaitingOwner"));
         assert_eq!(writes(other, owner, &data), Ok(0));
     }
+}
+
+#[test]
+fn the_cursor_is_saved_only_together_with_new_writes() {
+    let (map, data) = (map(json!({})), bytes(&[("a", "1")]));
+    let at = |cursor: &str, written| Store {
+        cursor: Some(cursor.to_owned()),
+        timestamps: [("a".to_owned(), written)].into(),
+        ..store(1)
+    };
+    let Ok(ObjectStep::Create(object)) = next(&map, &data, &at("first", 1), None) else { panic!() };
+    assert_eq!(Position::of(&object).cursor.unwrap(), "first");
+    assert_eq!(next(&map, &data, &at("second", 1), Some(&object)).unwrap(), ObjectStep::Keep);
+    let Ok(ObjectStep::Patch(patch)) = next(&map, &data, &at("third", 2), Some(&object)) else {
+        panic!()
+    };
+    assert_eq!(Position::of(&patch).cursor.unwrap(), "third");
 }
