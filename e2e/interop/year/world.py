@@ -16,6 +16,7 @@ import nodes
 
 DAY = 86_400
 DEADLINE_SECONDS = 120
+DISK_MIB = 128
 
 
 class Failure(Exception):
@@ -109,11 +110,12 @@ class Program:
 
 
 class Node(Program):
-    """A node, which the administrator reaches through its socket."""
+    """A node with a small disk of its own, which the administrator reaches through its socket."""
 
     def __init__(self, world: World, name: str, settings: Mapping[str, object]) -> None:
         self.data = world.folder / name
-        world.write(f"{name}.yaml", json.dumps({"node_id": name, "data_dir": name, **settings}))
+        world.run(f"mount --mkdir --types tmpfs --options size={DISK_MIB}m,mode=700 tmpfs {name}")
+        world.write(f"{name}.yaml", json.dumps({"node_id": name, "data_dir": name, "disk_reserve": "16MiB", **settings}))
         super().__init__(world, name, f"kvs run {name}.yaml")
 
     def kvs(self, arguments: str) -> str:
