@@ -53,6 +53,8 @@ pub struct Follow {
     held: Option<Held>,
     connection: Option<Connection>,
     is_starting: bool,
+    /// Those of [`Self::failures`] that came after the last update.
+    interruptions: usize,
     /// A node that takes longer for a request counts as frozen. The time doubles with each such request.
     patience: Duration,
 }
@@ -122,6 +124,7 @@ impl Follow {
             held: None,
             connection: None,
             is_starting: true,
+            interruptions: 0,
             patience: MAX_SILENCE,
         }
     }
@@ -177,18 +180,12 @@ impl Follow {
     pub async fn next(&mut self) -> Result<WatchUpdate, ClientError> {
         loop {
             match self.next_event().await {
-                FollowEvent::Update(update) => return Ok(update),
-                FollowEvent::Failed(error) if self.is_refused(&error) => return Err(error),
-                // The first attempt to connect again has failed too.
-                FollowEvent::Failed(error) if self.failures() == 2 => {
-                    let query =
-                        self.query.as_ref().or(self.watch.as_ref().map(|watch| &watch.query));
-                    let prefixes = query.map(|query| query.prefixes.join(", ")).unwrap_or_default();
-                    log::warn!(
-                        "the watch of {prefixes:?} is interrupted: {}",
-                        with_root_cause(&error)
-                    );
+                FollowEvent::Update(update) => {
+                    self.interruptions = 0;
+                    return Ok(update);
                 }
+                FollowEvent::Failed(error) if self.is_refused(&error) => return Err(error),
+                FollowEvent::Failed(error) => self.log_outage(&error),
                 _ => {}
             }
         }
@@ -371,6 +368,16 @@ impl Follow {
             watch.start_fresh();
         }
         Ok(())
+    }
+
+    /// Logs once the first attempt to connect again has failed too.
+    fn log_outage(&mut self, error: &ClientError) {
+        self.interruptions = self.failures().min(self.interruptions + 1);
+        if self.interruptions == 2 {
+            let query = self.query.as_ref().or(self.watch.as_ref().map(|watch| &watch.query));
+            let prefixes = query.map(|query| query.prefixes.join(", ")).unwrap_or_default();
+            log::warn!("the watch of {prefixes:?} is interrupted: {}", with_root_cause(error));
+        }
     }
 
     fn client_of(&self, node: &Endpoint) -> Client {

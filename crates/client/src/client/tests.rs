@@ -212,7 +212,7 @@ async fn an_unexpected_response_is_quoted() {
         .await;
     for (key, status, detail) in [
         ("page", 502, "<h1>Bad gateway"),
-        ("redirect", 307, "an empty body"),
+        ("redirect", 307, "/kv/page"),
         ("hello", 200, "expected value"),
     ] {
         let error = client.get(key).await.expect_err(key);
