@@ -27,7 +27,6 @@ impl<'a> Candidate<'a> {
         mode: Option<u32>,
         is_checked: bool,
     ) -> Result<Option<Self>, Failure> {
-        create_folder(file)?;
         let Some(change) = Change::of(file, text, mode)? else { return Ok(None) };
         let is_in_place = is_written_in_place(&change.target);
         // Programs choose a format by the extension. Without a check, a pattern such as `*.conf` should not match.
@@ -67,7 +66,7 @@ impl<'a> Candidate<'a> {
 }
 
 /// The folder of a link's target is not created, since the user has not named it.
-fn create_folder(file: &Path) -> CommandResult {
+pub(super) fn create_folder(file: &Path) -> CommandResult {
     let Some(folder) = file.parent() else { return Ok(()) };
     fs::create_dir_all(folder).map_err(|error| {
         Failure::new(format!(

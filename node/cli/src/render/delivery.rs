@@ -97,6 +97,8 @@ impl<'a> Delivery<'a> {
         let script = |option, text: Option<&str>| {
             text.map(|text| Script::new(option, text, &[CANDIDATE, FILE]))
         };
+        // A folder that disappears later is not replaced, since its permissions may have protected the file.
+        files.iter().flatten().try_for_each(|file| candidate::create_folder(file))?;
         files.iter().flatten().for_each(|file| candidate::remove_stale(file));
         let is_pending = files.iter().flatten().any(|file| candidate::may_need_reload(file));
         Ok(Self {
