@@ -256,3 +256,18 @@ async fn streams_end_when_the_server_drains() {
     assert_eq!(next(&mut watch).await, None);
     served.stop().await;
 }
+
+#[tokio::test]
+async fn a_client_behind_tinyproxy_learns_that_its_connection_ends_but_keeps_chunked_streams() {
+    use reqwest::Version;
+    let served = serve().await;
+    for (via, accept, expected) in [
+        ("1.1 gate (tinyproxy/1.11.1)", "application/json", Version::HTTP_10),
+        ("1.1 gate (tinyproxy/1.11.1)", "text/event-stream", Version::HTTP_11),
+        ("1.1 gate (squid/6.1)", "application/json", Version::HTTP_11),
+    ] {
+        let request = reqwest::Client::new().get(served.url("/kv/_changes")).header("via", via);
+        assert_eq!(request.header("accept", accept).send().await.unwrap().version(), expected);
+    }
+    served.stop().await;
+}

@@ -1,5 +1,6 @@
 //! Client connections: their requests, timeouts and end.
 
+mod closing_proxy;
 mod on_wake;
 mod requests;
 mod takeover;
@@ -210,9 +211,13 @@ async fn serve_requests(
     let service = service_fn(move |request: Request<Incoming>| {
         service_state.record(request.version());
         let takeover = (request.version() == Version::HTTP_11).then(|| takeover.clone());
-        requests.handle(request).map_ok(move |response| match takeover {
-            Some(takeover) => takeover.intercept(response),
-            None => response,
+        let will_close = closing_proxy::has_forwarded(request.headers());
+        requests.handle(request).map_ok(move |mut response| {
+            let Some(takeover) = takeover else { return response };
+            if will_close {
+                closing_proxy::announce_end(&mut response);
+            }
+            takeover.intercept(response)
         })
     });
     let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
