@@ -16,7 +16,8 @@ class NameServers:
         self.silent, self.working = (socket.socket(type=socket.SOCK_DGRAM) for _ in range(2))
         self.silent.bind((SECOND_HOST, 53))
         self.working.bind((HOST, 53))
-        threading.Thread(target=self.serve, daemon=True).start()
+        self.thread = threading.Thread(target=self.serve, daemon=True)
+        self.thread.start()
 
     def wrapper(self, delay: int = 0) -> list[str]:
         """A command that runs its arguments with these servers, so that each lookup takes `delay` seconds."""
@@ -40,4 +41,5 @@ class NameServers:
         # This fails for a socket without a peer, but still ends the wait for a query.
         with contextlib.suppress(OSError):
             self.working.shutdown(socket.SHUT_RDWR)
+        self.thread.join(10)
         self.working.close()
