@@ -3047,6 +3047,10 @@ spec:
                 items:
                   description: A step that is not done yet.
                   properties:
+                    cause:
+                      description: The same in a form that the operator reads, and that may change in any release.
+                      nullable: true
+                      type: string
                     since:
                       description: When it was blocked.
                       format: date-time
