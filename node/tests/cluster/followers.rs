@@ -430,3 +430,37 @@ async fn commands_outlast_another_server_that_responds_in_place_of_a_node() {
     let _node = home.start_ready().await;
     render.prints("app/a=1 end").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_of_single_keys_among_many_outlasts_a_node_that_is_behind_and_an_empty_store() {
+    let site = Site::new();
+    let homes = site.cluster::<2>("");
+    let [first, second] = homes.each_ref().map(Home::start);
+    all_connected(&[&first, &second]).await;
+    let user = User::of(&[&first, &second]);
+    let many: Vec<_> = (0..=10_000).map(|number| format!("\"{number}\": 1")).collect();
+    fs::write(user.home.path().join("many.json"), format!("{{{}}}", many.join(","))).unwrap();
+    user.output(&["import", "many.json", "--under", "app", "--split"]);
+    all_converged(&[&first, &second]).await;
+    second.stop().await;
+    let template =
+        "{% for key in ['app', 'app/1', 'app/2'] %}{{ get(key, default='-') }}{% endfor %}.\n";
+    let render = user.render_with(template, &["--debounce", "1ms"]);
+    render.prints("-11.").await;
+    first.delete("app/1").await;
+    render.prints("--1.").await;
+    first.put("app", "2").await;
+    render.prints("2-1.").await;
+
+    first.kill();
+    let second = homes[1].start_ready().await;
+    render.reports("keeping the newer state of each key").await;
+    second.put("app/2", "3").await;
+    render.prints("2-3.").await;
+
+    second.kill();
+    homes.iter().for_each(Home::wipe);
+    let _empty = homes.each_ref().map(Home::start);
+    render.reports("none of the keys").await;
+    assert_eq!(render.output(), "-11.\n--1.\n2-1.\n2-3.\n");
+}

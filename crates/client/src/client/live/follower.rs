@@ -12,7 +12,7 @@ use crate::client::follow::read::Read;
 use crate::client::retry;
 use crate::client::servers::SECOND;
 use crate::client::watch::Received;
-use crate::client::watch::copying::SETTLE;
+use crate::client::watch::copying::{Mark, SETTLE};
 use crate::{
     Change, ChangeOp, ChangesQuery, ClientError, Follow, FollowEvent, FullChange, Listing,
     Selection, TreeItem, WatchUpdate,
@@ -46,6 +46,8 @@ pub(super) struct Follower<H> {
     /// Whether the session covers a value of the copy.
     is_anchored: bool,
     was_behind: bool,
+    /// Whether the present connection has shown how its node relates to the cursor.
+    knows_node: bool,
     /// How many keys the present load has listed in vain.
     unselected: usize,
     reload_at: Option<Instant>,
@@ -64,6 +66,7 @@ pub(super) enum Loader {
 
 #[derive(Clone, Copy, Debug)]
 enum Request {
+    /// The stream has to show first whether its node is behind or has another store, which a read cannot.
     Load,
     Anchor,
 }
@@ -84,6 +87,7 @@ impl<H: Holder> Follower<H> {
             due: None,
             is_anchored: false,
             was_behind: false,
+            knows_node: false,
             unselected: 0,
             reload_at: None,
             ticked_at: Instant::now(),
@@ -110,7 +114,7 @@ impl<H: Holder> Follower<H> {
     /// Ends a load by the stream, and uses requests from now on.
     pub(super) fn load_by_requests(&mut self, stream: &mut Follow) {
         (self.loader, self.due) = (Loader::Requests, Some(Request::Load));
-        self.open(stream, None, None);
+        self.rewind(stream);
     }
 
     pub(super) fn reload_within(&mut self, pause: Duration) {
@@ -130,27 +134,49 @@ impl<H: Holder> Follower<H> {
             && stream.opening().is_some()
             && may_reload()
         {
-            self.load(stream);
+            match self.loader {
+                Loader::Stream => self.load(stream),
+                _ => (self.due, self.reload_at) = (Some(Request::Load), None),
+            }
         }
-        let step = match self.due.filter(|_| stream.client().is_some()) {
+        let may_request = self.knows_node || self.loader != Loader::Requests;
+        let step = match self.due.filter(|_| may_request && stream.client().is_some()) {
             Some(Request::Load) => Box::pin(self.read(stream)).await,
             Some(Request::Anchor) => {
                 self.anchor_session(stream).await;
                 Ok(Step::default())
             }
-            None => match stream.step().await {
-                Some(Received::Mark(mark)) => Ok(self.apply(Input::Mark(mark), stream)),
-                Some(Received::Event(FollowEvent::Update(WatchUpdate::Change(full)))) => {
-                    self.change(full, stream)
-                }
-                Some(Received::Event(event)) => Ok(self.note(event, stream)),
-                None => Ok(Step::default()),
-            },
+            None => self.receive(stream).await,
         };
         step.unwrap_or_else(|error| Step {
             event: Some(FollowEvent::Failed(error)),
             ..Step::default()
         })
+    }
+
+    async fn receive(&mut self, stream: &mut Follow) -> Result<Step, ClientError> {
+        let received = stream.step().await;
+        self.knows_node = match &received {
+            Some(Received::Event(FollowEvent::Connected(_))) => false,
+            Some(Received::Event(_)) => self.knows_node,
+            Some(Received::Mark(Mark::Settled { .. })) => true,
+            // An older node can only send a reset, which comes first.
+            _ => self.knows_node || stream.opening().is_some_and(|opening| !opening.settles),
+        };
+        match received {
+            Some(Received::Mark(mark)) => Ok(self.apply(Input::Mark(mark), stream)),
+            Some(Received::Event(FollowEvent::Update(WatchUpdate::Change(full)))) => {
+                self.change(full, stream)
+            }
+            Some(Received::Event(event)) => Ok(self.note(event, stream)),
+            None => Ok(Step::default()),
+        }
+    }
+
+    /// Gives up a listing, and continues with the changes after the published items.
+    fn rewind(&self, stream: &mut Follow) {
+        let cursor = self.holder.inspect(|replica| replica.cursor().map(str::to_owned));
+        self.open(stream, cursor.as_deref(), None);
     }
 
     fn open(&self, stream: &mut Follow, after: Option<&str>, reload: Option<String>) {
@@ -168,7 +194,8 @@ impl<H: Holder> Follower<H> {
             FollowEvent::Connected(_) => stream.opening().map(Input::Opened),
             FollowEvent::Update(WatchUpdate::Reset(_)) => {
                 if self.loader == Loader::Requests {
-                    self.load_by_requests(stream);
+                    self.due = Some(Request::Load);
+                    self.open(stream, None, None);
                 } else if self.holder.inspect(Replica::is_loaded) {
                     // The session may have writes that are lost.
                     stream.forget_session();
@@ -233,8 +260,7 @@ impl<H: Holder> Follower<H> {
         };
         let (effects, standing) = (self.holder.apply(input, moment), stream.standing());
         if effects.rewinds {
-            let cursor = self.holder.inspect(|replica| replica.cursor().map(str::to_owned));
-            self.open(stream, cursor.as_deref(), None);
+            self.rewind(stream);
         }
         if effects.has_loaded {
             stream.finish_load();

@@ -26,6 +26,8 @@ pub(super) struct Replica {
     /// What the names of the items omit.
     prefix: String,
     selection: Selection,
+    /// The part of it that a load has covered.
+    covered: Selection,
     /// What readers see.
     items: Items,
     /// The position of the stream at which it had exactly these items.
@@ -135,6 +137,7 @@ impl Replica {
         self.streamed.retain(|key, _| selection.has_key(key));
         self.newer.retain(|key| selection.has_key(key));
         self.orders.retain(|key| selection.has_key(key));
+        self.covered = self.covered.intersection(&selection);
         self.selection = selection;
     }
 
@@ -153,11 +156,6 @@ impl Replica {
 
     pub(super) const fn newer_than_node(&self) -> &BTreeSet<String> {
         &self.newer
-    }
-
-    /// Whether a node has reported that a key was deleted or has expired.
-    fn has_ended(&self, key: &str) -> bool {
-        self.name(key).is_some_and(|name| self.orders.has(name) && !self.items.contains_key(name))
     }
 
     pub(super) fn prefix(&self) -> &str {
@@ -214,6 +212,9 @@ impl Replica {
         if self.load.is_none() && std::mem::take(&mut self.needs_reload) {
             effects.reload_within = Some(RELOAD_SOON);
         }
+        if effects.has_loaded {
+            self.covered.clone_from(&self.selection);
+        }
         if moment.cut_off.is_some() {
             effects.freshness = Some(Freshness::CutOff);
         }
@@ -244,7 +245,7 @@ impl Replica {
             self.items.get(&name).filter(|_| !matches!(self.load, Some(Load::Replacing { .. })));
         // Items from a cache file or a plain read have no order, but a timestamp.
         let is_new = shown.is_none_or(|item| item.timestamp <= change.timestamp)
-            && order.is_none_or(|order| self.orders.raise(&name, order, change.op));
+            && order.is_none_or(|order| self.orders.raise(&name, order, &change));
         let differs = shown.map(|item| item.uuid) != value.as_ref().map(|_| change.uuid);
         if is_new || !differs {
             self.newer.remove(&name);

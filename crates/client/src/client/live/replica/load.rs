@@ -86,15 +86,24 @@ impl Replica {
     }
 
     /// Takes a listing that was read beside the stream, perhaps from another node.
-    pub(super) fn take_read(&mut self, changes: Vec<FullChange>, is_behind: bool) {
+    pub(super) fn take_read(&mut self, mut changes: Vec<FullChange>, is_behind: bool) {
         self.start_reload();
-        if let Some(Load::Merging { listed, .. }) = &mut self.load {
-            listed.extend(self.streamed.drain().map(|(name, _)| name));
+        if let Some(Load::Merging { listed, older }) = &mut self.load {
+            // The node of the stream has its own events by the next read, but may never get those of an earlier node.
+            listed.extend(self.streamed.keys().cloned());
+            self.streamed.retain(|_, is_earlier| *is_earlier);
+            // The stream announces each new key, so one that only a node which is behind has was deleted.
+            let was_deleted = |FullChange { change, order, .. }: &mut FullChange| {
+                order.is_none()
+                    && !self.items.contains_key(&change.key)
+                    && !matches!(self.buffer.get(&change.key), Some(Some(_)))
+                    && (is_behind && self.covered.has_key(&change.key)
+                        || self.orders.timestamp(&change.key) >= Some(change.timestamp))
+            };
+            older.extend(changes.extract_if(.., was_deleted).map(|full| full.change.key));
         }
         for full in changes {
-            if !(is_behind && full.order.is_none() && self.has_ended(&full.change.key)) {
-                self.change(full);
-            }
+            self.change(full);
         }
     }
 
@@ -131,10 +140,12 @@ impl Replica {
                 effects.note_load(RELOAD_WHILE_BEHIND);
             }
             Some(Load::Merging { mut listed, .. }) => {
-                // A node of 0.2 cannot tell that it lacks the writes that another node has delivered.
+                // A node of 0.2 cannot tell that it lacks the writes that another node has delivered, and neither can a read.
                 let is_old = self.is_settled.is_none();
                 self.streamed.retain(|name, is_earlier| {
-                    is_old && *is_earlier && self.items.contains_key(name)
+                    (is_old || listed.contains(name))
+                        && *is_earlier
+                        && self.items.contains_key(name)
                 });
                 listed.extend(self.streamed.keys().cloned());
                 self.hide_all_but(&listed);

@@ -3,21 +3,22 @@
 use std::collections::HashMap;
 
 use super::Items;
-use crate::ChangeOp;
+use crate::{Change, ChangeOp};
 
 /// A copy remembers at least this many of the keys that lost their value last, and about twice as many at most.
 pub(super) const REMEMBERED_DELETES: usize = 50_000;
 
-/// The `order` of a version, and whether the change is its expiry, which follows its write.
-type Rank = (String, bool);
+/// The `order` of a version, and whether the change is its expiry, which follows its write. The timestamp
+/// is for comparisons with reads, which have no order.
+type Rank = (String, bool, u64);
 
 #[derive(Debug, Default)]
 pub(super) struct Orders(HashMap<String, Rank>);
 
 impl Orders {
     /// Returns whether the change is newer than all earlier ones of its key.
-    pub(super) fn raise(&mut self, name: &str, order: String, op: ChangeOp) -> bool {
-        let rank = (order, op == ChangeOp::Expire);
+    pub(super) fn raise(&mut self, name: &str, order: String, change: &Change) -> bool {
+        let rank = (order, change.op == ChangeOp::Expire, change.timestamp);
         let is_new = self.0.get(name).is_none_or(|known| rank > *known);
         if is_new {
             self.0.insert(name.to_owned(), rank);
@@ -25,8 +26,8 @@ impl Orders {
         is_new
     }
 
-    pub(super) fn has(&self, name: &str) -> bool {
-        self.0.contains_key(name)
+    pub(super) fn timestamp(&self, name: &str) -> Option<u64> {
+        self.0.get(name).map(|(.., timestamp)| *timestamp)
     }
 
     pub(super) fn retain(&mut self, is_kept: impl Fn(&str) -> bool) {
