@@ -44,7 +44,7 @@ pub struct Ticket {
     pub runs: Vec<RunId>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gaps: Vec<Gap>,
-    /// The hashes of values from these gaps that the edge has listed as conflicts.
+    /// The entries from these gaps that the edge has listed as conflicts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub listed: Vec<u64>,
 }
@@ -63,11 +63,17 @@ impl Gap {
 }
 
 impl Ticket {
-    /// Whether the `pushed` entry would replace a value that the edge may never have seen.
+    /// Whether the `pushed` entry would replace a value that the edge may never have seen, or undo a later delete.
     pub fn guards(&self, current: &Entry, pushed: &Entry) -> bool {
         self.gaps.iter().any(|gap| gap.contains(current))
             && current.content != pushed.content
-            && current.hash().is_some_and(|hash| !self.listed.contains(&hash))
+            && (current.content.is_some() || current.written > pushed.written)
+            && !self.listed.contains(&Self::id_of(current))
+    }
+
+    /// How [`Self::listed`] names an entry: a value by its hash, and a delete by its time.
+    pub(crate) fn id_of(entry: &Entry) -> u64 {
+        entry.hash().unwrap_or(entry.written.unwrap_or_default().0)
     }
 }
 
@@ -98,4 +104,31 @@ impl Receipt {
 pub(crate) fn append<T>(list: &mut Vec<T>, items: impl IntoIterator<Item = T>) {
     list.extend(items);
     list.drain(..list.len().saturating_sub(MAX_RUNS));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::message::Content;
+
+    #[test]
+    fn a_delete_from_a_gap_is_guarded_against_older_values_until_it_is_listed() {
+        let mut ticket = Ticket {
+            id: PushId { node: NodeId::from_bytes([1; 16]), run: RunId(1), number: 1 },
+            after: 0,
+            reported: UnixMillis(9),
+            runs: Vec::new(),
+            gaps: vec![Gap { from: UnixMillis(1), until: UnixMillis(9) }],
+            listed: Vec::new(),
+        };
+        let delete = Entry { written: Some(UnixMillis(5)), ..Entry::default() };
+        let [older, later] = [4, 6].map(|time| Entry {
+            content: Some(Content::default()),
+            written: Some(UnixMillis(time)),
+            ..Entry::default()
+        });
+        assert!(ticket.guards(&delete, &older) && !ticket.guards(&delete, &later));
+        ticket.listed.push(Ticket::id_of(&delete));
+        assert!(!ticket.guards(&delete, &older));
+    }
 }

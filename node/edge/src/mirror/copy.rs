@@ -9,6 +9,7 @@ use thiserror::Error;
 use super::verdict::{Obstacle, Verdict, judge};
 use super::{Fault, Host, Incoming, Local, Mirror, unexpected};
 use crate::message::{Entry, MAX_KEYS, Outcome, Request, Response};
+use crate::receipt::Ticket;
 use crate::status::Direction;
 
 /// So many corrections of one version within [`CORRECTION_PERIOD`] suspend its prefix for as long.
@@ -171,7 +172,7 @@ impl<H: Host> Mirror<H> {
         while !guarded.is_empty() {
             let keys = guarded.iter().map(|local| local.entry.key.clone()).collect();
             let entries = self.read_hub(keys).await?;
-            let listed = entries.iter().filter_map(Entry::hash).collect();
+            let listed = entries.iter().map(Ticket::id_of).collect();
             let locals = guarded.drain(..entries.len()).collect();
             self.host
                 .write(&self.state, entries.into_iter().map(Incoming::Losing).collect())
