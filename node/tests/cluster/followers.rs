@@ -438,7 +438,7 @@ async fn a_file_of_single_keys_among_many_outlasts_a_node_that_is_behind_and_an_
     let [first, second] = homes.each_ref().map(Home::start);
     all_connected(&[&first, &second]).await;
     let user = User::of(&[&first, &second]);
-    let many: Vec<_> = (0..=10_000).map(|number| format!("\"{number}\": 1")).collect();
+    let many: Vec<_> = (0..11_500).map(|number| format!("\"{number}\": 1")).collect();
     fs::write(user.home.path().join("many.json"), format!("{{{}}}", many.join(","))).unwrap();
     user.output(&["import", "many.json", "--under", "app", "--split"]);
     all_converged(&[&first, &second]).await;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 
-use super::replica::{Effects, Freshness, Input, Moment, RELOAD_SOON, Replica};
+use super::replica::{Effects, Freshness, Input, Moment, RELOAD_INTERVAL, RELOAD_SOON, Replica};
 use super::{millis, now};
 use crate::client::follow::listing::MAX_UNSELECTED;
 use crate::client::follow::read::Read;
@@ -20,8 +20,9 @@ use crate::{
 
 /// How long the stream may wait for the read that extends the session.
 const SESSION_PATIENCE: Duration = Duration::from_secs(2);
-/// Behind a load balancer, a read may get to a node that lacks a write which the stream has passed.
-const REREAD_INTERVAL: Duration = Duration::from_mins(1);
+/// Behind a load balancer, a read may get to a node that lacks a write which the stream has passed. So another one follows
+/// after this time, which then doubles.
+const FIRST_REREAD: Duration = Duration::from_secs(10);
 /// The time in which the changes of one commit arrive, so that they cause one read.
 const COMMIT_TIME: Duration = Duration::from_millis(100);
 
@@ -50,6 +51,7 @@ pub(super) struct Follower<H> {
     knows_node: bool,
     /// How many keys the present load has listed in vain.
     unselected: usize,
+    reread_pause: Duration,
     reload_at: Option<Instant>,
     ticked_at: Instant,
 }
@@ -89,6 +91,7 @@ impl<H: Holder> Follower<H> {
             was_behind: false,
             knows_node: false,
             unselected: 0,
+            reread_pause: FIRST_REREAD,
             reload_at: None,
             ticked_at: Instant::now(),
         }
@@ -134,9 +137,10 @@ impl<H: Holder> Follower<H> {
             && stream.opening().is_some()
             && may_reload()
         {
-            match self.loader {
-                Loader::Stream => self.load(stream),
-                _ => (self.due, self.reload_at) = (Some(Request::Load), None),
+            if self.loader == Loader::Stream {
+                self.load(stream);
+            } else {
+                (self.due, self.reload_at) = (Some(Request::Load), None);
             }
         }
         let may_request = self.knows_node || self.loader != Loader::Requests;
@@ -191,7 +195,10 @@ impl<H: Holder> Follower<H> {
 
     fn note(&mut self, event: FollowEvent, stream: &mut Follow) -> Step {
         let input = match &event {
-            FollowEvent::Connected(_) => stream.opening().map(Input::Opened),
+            FollowEvent::Connected(_) => {
+                self.reread_pause = FIRST_REREAD;
+                stream.opening().map(Input::Opened)
+            }
             FollowEvent::Update(WatchUpdate::Reset(_)) => {
                 if self.loader == Loader::Requests {
                     self.due = Some(Request::Load);
@@ -223,6 +230,7 @@ impl<H: Holder> Follower<H> {
         } else if *op != ChangeOp::Put || full.value.is_some() {
             return Ok(self.apply(Input::Change(full), stream));
         } else if self.loader == Loader::Requests {
+            self.reread_pause = FIRST_REREAD;
             self.reload_within(COMMIT_TIME);
         } else {
             // The stream has passed the change, so only a reload can still deliver it.
@@ -246,7 +254,8 @@ impl<H: Holder> Follower<H> {
         self.due = None;
         let is_behind = client.is_behind() || stream.standing().is_behind;
         let step = self.apply(Input::Read { changes, is_behind, is_whole }, stream);
-        self.reload_within(if step.effects.has_loaded { REREAD_INTERVAL } else { RELOAD_SOON });
+        self.reload_within(if step.effects.has_loaded { self.reread_pause } else { RELOAD_SOON });
+        self.reread_pause = (self.reread_pause * 2).min(RELOAD_INTERVAL);
         Ok(step)
     }
 

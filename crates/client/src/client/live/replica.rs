@@ -15,6 +15,8 @@ use super::cache::Saved;
 use crate::client::watch::copying::{Mark, Opening};
 use crate::{ChangeOp, FullChange, Selection, TreeItem};
 
+/// A change of permissions causes no events for the keys that it reveals or hides.
+pub(super) const RELOAD_INTERVAL: Duration = Duration::from_mins(10);
 /// Several changes of metadata usually come together.
 pub(super) const RELOAD_SOON: Duration = Duration::from_secs(1);
 

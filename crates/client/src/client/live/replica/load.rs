@@ -7,12 +7,10 @@ use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Effects, Freshness, Moment, Replica, is_expired};
+use super::{Effects, Freshness, Moment, RELOAD_INTERVAL, Replica, is_expired};
 use crate::client::watch::copying::{Opening, Start};
 use crate::{FullChange, TreeItem};
 
-/// A change of permissions causes no events for the keys that it reveals or hides.
-pub(super) const RELOAD_INTERVAL: Duration = Duration::from_mins(10);
 /// For a node that lacks writes of the copy, and so cannot show which keys are hidden.
 pub(super) const RELOAD_WHILE_BEHIND: Duration = Duration::from_mins(1);
 /// The milliseconds of contact after which a node that was cut off counts as caught up.

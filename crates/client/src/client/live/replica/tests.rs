@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use uuid::Uuid;
 
-use super::load::{CATCH_UP, RELOAD_INTERVAL, RELOAD_WHILE_BEHIND};
+use super::load::{CATCH_UP, RELOAD_WHILE_BEHIND};
 use super::orders::REMEMBERED_DELETES;
 use super::*;
 use crate::client::watch::copying::Start;
