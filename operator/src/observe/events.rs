@@ -222,7 +222,8 @@ mod tests {
 
     #[tokio::test]
     async fn previous_reason_stays_without_newer_events() {
-        let before = json!([{ "step": "have all pods", "waitsFor": "pod 1 is refused: no room" }]);
+        let before =
+            json!([{ "step": "have all pods", "cause": r#"{"PodRefused":[1,"no room"]}"# }]);
         let said = reasons(3, json!([]), before.clone()).await;
         assert_eq!(said, [(1, "no room".to_owned())]);
         let note = "create Pod db-1 in StatefulSet db failed error: no right";
