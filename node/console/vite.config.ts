@@ -12,7 +12,7 @@ export default defineConfig({
   build: {
     target: "es2022",
     outDir: "dist",
-    // Its output compresses better than that of the default, which keeps the console below 200 kB.
+    // Its output compresses better than that of the default, which helps to keep the first page below 200 kB.
     minify: "terser",
     terserOptions: { ecma: 2020, compress: { passes: 2 } },
     assetsInlineLimit: 0,

@@ -1,16 +1,13 @@
 // The frame of all pages: who is signed in, and where to go.
 import type { ComponentType } from "preact";
 import { useCallback, useEffect, useRef, useState } from "preact/hooks";
-import { AccountsPage } from "./accounts/page";
 import type { ApiError } from "./api/client";
-import { ClusterPage } from "./cluster/page";
-import { EdgesPage } from "./edges/page";
 import { type Identity, identify, may, storedToken, storeToken } from "./identity";
-import { ConflictsPage } from "./keys/conflicts";
 import { KeysPage } from "./keys/page";
 import { type Place, placeLink, usePlace } from "./router";
 import { SignIn, SignInAgain } from "./sign_in";
 import { PageContext } from "./ui/context";
+import { lazy } from "./ui/lazy";
 import { Failure, Loading, Name } from "./ui/parts";
 import { RETRY_AFTER } from "./ui/resource";
 
@@ -23,15 +20,30 @@ interface Section {
 
 const SECTIONS: Section[] = [
   { page: "keys", title: "Keys", view: KeysPage, isShown: () => true },
-  { page: "conflicts", title: "Conflicts", view: ConflictsPage, isShown: (identity) => may(identity, "read") },
+  {
+    page: "conflicts",
+    title: "Conflicts",
+    view: lazy((views) => views.ConflictsPage),
+    isShown: (identity) => may(identity, "read"),
+  },
   {
     page: "accounts",
     title: "Access",
-    view: AccountsPage,
+    view: lazy((views) => views.AccountsPage),
     isShown: (identity) => identity.who !== null,
   },
-  { page: "cluster", title: "Cluster", view: ClusterPage, isShown: (identity) => may(identity, "admin:cluster:read") },
-  { page: "edges", title: "Edges", view: EdgesPage, isShown: (identity) => may(identity, "admin:cluster:read") },
+  {
+    page: "cluster",
+    title: "Cluster",
+    view: lazy((views) => views.ClusterPage),
+    isShown: (identity) => may(identity, "admin:cluster:read"),
+  },
+  {
+    page: "edges",
+    title: "Edges",
+    view: lazy((views) => views.EdgesPage),
+    isShown: (identity) => may(identity, "admin:cluster:read"),
+  },
 ];
 
 const MESSAGE_FOR = 4_000;

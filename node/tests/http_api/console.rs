@@ -31,9 +31,18 @@ async fn files_are_compressed_and_sent_once() {
 }
 
 #[tokio::test]
+async fn each_store_has_its_own_fingerprint() {
+    let (one, other) = (TestNode::start(), TestNode::start());
+    let first = one.get("/console/store.json").await.expect(200).json();
+    assert_eq!(first["fingerprint"].as_str().map(str::len), Some(8));
+    assert_eq!(one.get("/console/store.json").await.expect(200).json(), first);
+    assert_ne!(other.get("/console/store.json").await.expect(200).json(), first);
+}
+
+#[tokio::test]
 async fn the_console_can_be_turned_off() {
     let node = TestNode::with(|settings| settings.console_enabled = false);
-    for path in ["/", "/console/", "/console/console.js"] {
+    for path in ["/", "/console/", "/console/console.js", "/console/store.json"] {
         node.get(path).await.expect(404);
     }
 }

@@ -4,8 +4,8 @@ import { ifThere, keyRoute } from "../api/client";
 import { watch } from "../api/events";
 import type { Metadata } from "../api/types";
 import { placeLink } from "../router";
-import { LazyTimeline } from "../timeline/lazy";
 import { useApi } from "../ui/context";
+import { lazy } from "../ui/lazy";
 import { Failure, Loading } from "../ui/parts";
 import { useResource } from "../ui/resource";
 import { AccessView } from "./access";
@@ -13,6 +13,8 @@ import { FolderView } from "./folder";
 import { useRights } from "./rights";
 import { readAgain, readValue, type Value } from "./value";
 import { ValueView } from "./value_view";
+
+const Timeline = lazy((views) => views.Timeline);
 
 export interface Stored {
   value: Value;
@@ -89,7 +91,7 @@ export function KeyView({ path, tab, onChange }: Props) {
       )}
       {current === "keys" && <FolderView path={path} hasValue={hasValue} rights={rights} onChange={changed} />}
       {current === "timeline" && (
-        <LazyTimeline
+        <Timeline
           key={tab}
           path={path}
           initial={tab === "history" && path !== "" ? "key" : "all"}

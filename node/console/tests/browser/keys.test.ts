@@ -33,12 +33,13 @@ test("the address that a node prints opens the console", async () => {
   await close(page);
 });
 
-test("the first view takes less than 200 kB on its way, with the editor for later", async () => {
+test("the first page loads less than 200 kB, including the editor but no other views", async () => {
   const page = await open(node, "#/keys");
   await page.getByRole("treeitem", { name: "many" }).waitFor();
   const entries = () =>
     page.evaluate(() => performance.getEntries().filter((entry) => entry instanceof PerformanceResourceTiming));
   await expect.poll(async () => (await entries()).some(({ name }) => name.endsWith("editor.js"))).toBe(true);
+  expect((await entries()).filter(({ name }) => name.endsWith("views.js"))).toEqual([]);
   const bytes = (await entries()).reduce((sum, { transferSize }) => sum + transferSize, 0);
   expect(bytes).toBeGreaterThan(150_000);
   expect(bytes).toBeLessThan(200_000);

@@ -14,7 +14,7 @@ use http::header::{
 };
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 
-use crate::http::handler::response::with_type;
+use crate::http::handler::response::{json, with_type};
 use crate::http::openapi::describe::{Description, response_with, text};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::Error;
@@ -26,13 +26,15 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; \
     form-action 'none'; frame-ancestors 'none'";
 
 const PAGE: &str = "index.html";
+/// The only file that is not built in. It identifies the store.
+const STORE: &str = "store.json";
 
 /// Each file with its name and type.
 static FILES: [(&str, &str, &[u8]); 7] = [
     (PAGE, "text/html; charset=utf-8", include_bytes!("../../../../../console/dist/index.html")),
     ("console.js", SCRIPT, include_bytes!("../../../../../console/dist/console.js")),
     ("editor.js", SCRIPT, include_bytes!("../../../../../console/dist/editor.js")),
-    ("timeline.js", SCRIPT, include_bytes!("../../../../../console/dist/timeline.js")),
+    ("views.js", SCRIPT, include_bytes!("../../../../../console/dist/views.js")),
     ("yaml.js", SCRIPT, include_bytes!("../../../../../console/dist/yaml.js")),
     (
         "style.css",
@@ -83,7 +85,7 @@ pub(crate) fn describe_page(operation: Description) -> Description {
 
 /// `GET /console/{file}`.
 pub(crate) async fn file(call: Call, name: String) -> HandlerResult {
-    serve(&call, &name)
+    if name == STORE { store(&call) } else { serve(&call, &name) }
 }
 
 pub(crate) fn describe_file(operation: Description) -> Description {
@@ -91,6 +93,17 @@ pub(crate) fn describe_file(operation: Description) -> Description {
         .summary("Returns a file of the web console")
         .answers_with(200, response_with("The file.", &[("*/*", text().into())]))
         .refuses(&[404])
+}
+
+/// Returns a fingerprint that all nodes of a cluster share. It is a short hash, since the files of the console are public and
+/// the ids are not.
+fn store(call: &Call) -> HandlerResult {
+    check_enabled(call)?;
+    let standalone = call.database().identity().node.uuid();
+    let id = call.node.cluster().map_or(standalone, |cluster| cluster.id);
+    let hash = blake3::hash(id.as_bytes()).to_hex();
+    let fingerprint = &hash.as_str()[..8];
+    json(&serde_json::json!({ "fingerprint": fingerprint }))
 }
 
 fn check_enabled(call: &Call) -> Result<(), Problem> {
