@@ -11,6 +11,7 @@ mod change;
 mod cluster;
 mod conflict;
 mod deployment;
+mod deployment_intent;
 mod error_code;
 mod list;
 mod metadata;
@@ -47,9 +48,8 @@ pub use self::{
         Member, Members, MergeAction, Merged, MergedRecord, ModeRequest, NodeMode, Repair,
     },
     deployment::{
-        ChangeAction, Delivery, Deployment, DeploymentChange, DeploymentDetails, DeploymentPatch,
-        DeploymentPreview, DeploymentRequest, DeploymentState, EdgeDelivery, MAX_ATOMIC_BYTES,
-        MAX_ATOMIC_KEYS, NodeDelivery, RefusedChange,
+        ChangeAction, DeploymentChange, DeploymentPatch, DeploymentPreview, DeploymentState,
+        EdgeDelivery, MAX_ATOMIC_BYTES, MAX_ATOMIC_KEYS, NodeDelivery, RefusedChange,
     },
     error_code::ErrorCode,
     list::{
@@ -66,8 +66,9 @@ pub use self::{
     },
     problem::{Absence, PROBLEM_CONTENT_TYPE, Problem, SESSION_BEHIND, SESSION_INVALID},
     released::{
-        BatchRequest, ClusterStatus, Conflict, ConflictVersion, Duties, DutyOrder, DutyRequest,
-        Health, PeerStatus, Revision,
+        BatchRequest, ClusterStatus, Conflict, ConflictVersion, Delivery, Deployment,
+        DeploymentDetails, DeploymentRequest, Duties, DutyOrder, DutyRequest, Health, PeerStatus,
+        Revision,
     },
     transfer::{TransferRequest, Transferred},
     validation::{SchemaItem, Validation, Violation},
@@ -81,6 +82,10 @@ pub mod full {
     pub use super::batch::BatchRequest;
     pub use super::cluster::{ClusterStatus, Health, PeerStatus};
     pub use super::conflict::{Conflict, ConflictVersion};
+    pub use super::deployment::{
+        Delivery, Deployment, DeploymentDetails, DeploymentLimits, DeploymentRequest,
+    };
+    pub use super::deployment_intent::{CheckResult, DeploymentIntent, DeploymentKind, LastStage};
     pub use super::list::Revision;
     pub use super::node_problem::NodeProblem;
     pub use super::operator::{Duties, DutyOrder, DutyRequest};

@@ -32,7 +32,7 @@ pub(crate) mod metadata;
 pub(crate) mod rate_limit;
 pub(crate) mod rollback;
 pub(crate) mod rules;
-mod schemas;
+pub(crate) mod schemas;
 pub(crate) mod scopes;
 pub(crate) mod session;
 pub(crate) mod transfer;

@@ -2,8 +2,9 @@
 //!
 //! 1. `source` reads the files and their `manifest` into a `target`, and `state` reads what the node has.
 //! 2. `plan` finds the differences, and `refusals` the reasons against them, both without I/O. `review` adds those of the
-//!    node, of `git` and of the `access` to keys.
-//! 3. `rollout` writes each `stage`, waits for its `delivery`, runs the `check`, and undoes all stages if that fails.
+//!    node, of `commits` and of the `access` to keys.
+//! 3. `schedule` decides what each stage needs. `rollout` writes the `stage`, waits for its `delivery`, runs the `check`, and
+//!    undoes all stages if that fails.
 //!
 //! `records` has `kvs deployment`, and `revert` what that shares with `kvs rollback`.
 
@@ -11,12 +12,14 @@ mod access;
 mod changes;
 mod check;
 mod checkout;
+mod commits;
 mod delivery;
 mod exit;
 mod git;
 mod interruption;
 mod lookup;
 mod manifest;
+mod older_nodes;
 mod plan;
 mod plan_file;
 mod plan_output;
@@ -26,6 +29,7 @@ mod refusals;
 mod revert;
 mod review;
 mod rollout;
+mod schedule;
 mod settings;
 mod source;
 mod stage;
@@ -64,8 +68,8 @@ use crate::{CommandResult, Failure, output, terminal};
 
 /// Show what `kvs apply` would change.
 ///
-/// Fails if the apply would be refused. With a token that may only read, it checks everything but the permissions to write
-/// and the node's own limits. Values whose names look like secrets are hidden.
+/// Fails if the apply would be refused. With a token that may only read, it checks everything but the permissions to write.
+/// Values whose names look like secrets are hidden.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -148,7 +152,7 @@ impl Plan {
         self.common.print(&client, &plans).await?;
         review.approve(&plans, None).await?;
         if let Some(file) = &self.out {
-            plan_file::write(file, &target, &plans)?;
+            plan_file::write(file, &target, &plans, &review.stages_to_record(&plans).await?)?;
         }
         let differs = self.exit_code && !plans.iter().all(plan::Plan::is_empty);
         if differs { Err(Failure::Printed { code: exit::DIFFERS }) } else { Ok(()) }
@@ -182,7 +186,9 @@ impl Apply {
         .await?;
         if self.yes {
             for plan in review.stages_to_record(plans).await? {
-                writer.record_commit(plan, message, commit).await?;
+                if let Some(kind) = review.kind_of_record(plan) {
+                    writer.record_commit((plan, kind), message, commit).await?;
+                }
             }
         }
         Ok(())

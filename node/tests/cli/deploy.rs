@@ -3,6 +3,7 @@
 mod checks;
 mod commits;
 mod delivery;
+mod intents;
 mod modes;
 mod plans;
 mod races;

@@ -24,7 +24,7 @@ async fn put_atomically(node: &Process, values: &[(&str, Value)]) {
 
 /// Copies one key between two stopped nodes, as a repair that breaks off does.
 pub(super) fn copy_version(key: &str, from: &Home, to: &Home) {
-    let key = Key::client(key).unwrap();
+    let key = Key::client(key).or_else(|_| Key::system(key)).unwrap();
     let version = planted_conflict::read(&key, &from.data()).unwrap().unwrap();
     let (store, now) =
         (RocksStore::open(&to.data(), &RocksOptions::SMALL).unwrap(), version.timestamp.millis());

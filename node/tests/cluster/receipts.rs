@@ -1,6 +1,7 @@
 //! Which nodes confirm a deployment.
 
 use kvs_client::{BatchItem, Delivery, DeploymentRequest};
+use kvs_node::storage::records::deployments::DeploymentRecords;
 
 use super::batches::copy_version;
 use crate::support::{
@@ -75,6 +76,65 @@ async fn deployments_of_separated_sites_merge_by_key_and_the_status_reports_that
         assert_eq!((delivery.current.as_deref(), delivery.drifted), (Some("of-iad"), Some(true)));
         until_lacking(node, "of-fra", &["fra1", "iad1"]).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn either_of_two_concurrent_deployments_can_be_restored() {
+    let sites = TwoSites::<1, 1>::new("");
+    let (fra, iad) = sites.start().await;
+    deploy(&fra[0], "both", &[("a", "1"), ("b", "1"), ("c", "1")]).await;
+    until_lacking(&fra[0], "both", &[]).await;
+    sites.proxy.cut();
+    deploy(&fra[0], "of-fra", &[("a", "2"), ("c", "2"), ("d", "2")]).await;
+    deploy(&iad[0], "of-iad", &[("b", "3"), ("c", "3")]).await;
+    sites.proxy.repair();
+    all_linked(&fra, &iad).await;
+    fra[0].wait_for_value("shop/b", "3").await;
+    for (id, values) in [("of-iad", ["1", "3", "3", ""]), ("of-fra", ["2", "1", "2", "2"])] {
+        wait::until("the records have arrived", async || {
+            fra[0].client().deployment("shop", Some(id)).await.ok()
+        })
+        .await;
+        sites.fra[0].run(["rollback", "shop", "--to", id, "--yes", "--wait"]);
+        for (key, value) in ["a", "b", "c", "d"].into_iter().zip(values) {
+            assert_eq!(
+                iad[0].text(&format!("shop/{key}")).await.unwrap_or_default(),
+                value,
+                "{key} of {id}"
+            );
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_apply_on_a_node_with_half_of_a_deployment_outlasts_the_other_half() {
+    let site = Site::new();
+    let homes = site.cluster::<2>("");
+    let [first, second] = homes.each_ref().map(Home::start);
+    all_connected(&[&first, &second]).await;
+    deploy(&first, "d-1", &[("a", "1"), ("b", "1")]).await;
+    until_lacking(&first, "d-1", &[]).await;
+    second.stop().await;
+    deploy(&first, "d-2", &[("a", "2"), ("b", "2"), ("new", "2")]).await;
+    first.stop().await;
+    let records = DeploymentRecords::of(&"shop".parse().unwrap());
+    for record in [records.current(), records.entry("d-2"), records.changes("d-2")] {
+        copy_version(record.unwrap().key.as_str(), &homes[0], &homes[1]);
+    }
+    copy_version("shop/a", &homes[0], &homes[1]);
+
+    let second = homes[1].start_ready().await;
+    let files = tempfile::tempdir().unwrap();
+    for name in ["a", "b"] {
+        std::fs::write(files.path().join(name), "1").unwrap();
+    }
+    homes[1].run(["apply", files.path().to_str().unwrap(), "--under", "shop", "--yes"]);
+    let first = homes[0].start_ready().await;
+    all_converged(&[&first, &second]).await;
+    assert_eq!(
+        [first.text("shop/b").await, first.text("shop/new").await],
+        [Some("1".into()), None]
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

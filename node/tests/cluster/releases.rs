@@ -84,6 +84,46 @@ async fn release_0_2_still_replicates_with_this_one_in_every_role() {
     replicate_in_every_role(release_0_2()).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the program of the last release in KVS_RELEASED"]
+async fn the_deployments_of_a_node_of_the_last_release_are_undone_there_and_restored_after_its_upgrade()
+ {
+    let site = Site::new();
+    let [home] = site.cluster::<1>("");
+    let files = tempfile::tempdir().unwrap();
+    let apply = |cart: &str, check: &str| {
+        let schema = format!(r#"{{"minimum": {cart}}}"#);
+        for (name, text) in [
+            ("cart", cart),
+            ("cart.json", &schema),
+            ("kvs-apply.yaml", "schemas: {cart: cart.json}"),
+        ] {
+            std::fs::write(files.path().join(name), text).unwrap();
+        }
+        home.attempt([
+            "apply",
+            files.path().to_str().unwrap(),
+            "--under",
+            "shop",
+            "--yes",
+            "--check",
+            check,
+        ])
+        .status
+        .code()
+    };
+    let node = home.with_program(&last_release()).start_ready().await;
+    assert_eq!([apply("2", "true"), apply("3", "false")], [Some(0), Some(6)]);
+    let undo = node.client().delivery("shop", None, false).await.unwrap().current.unwrap();
+    node.stop().await;
+
+    let node = home.start_ready().await;
+    assert_eq!(apply("1", "true"), Some(0));
+    home.run(["rollback", "shop", "--to", &undo, "--yes"]);
+    home.run(["deployment", "status", "shop"]);
+    assert_eq!(node.text("shop/cart").await.unwrap(), "2");
+}
+
 /// The nodes are upgraded one by one, and then return in the same order. So each release is once on each side of a
 /// link or a mirror while the other release is on the other side.
 async fn replicate_in_every_role(released: PathBuf) {

@@ -1,11 +1,14 @@
 //! Deployments and their delivery.
 
 use reqwest::{Method, Url};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
+use super::node::FullClient;
 use super::{Client, add_parameter, with_json};
 use crate::{
     ClientError, Delivery, Deployment, DeploymentDetails, DeploymentPatch, DeploymentPreview,
-    DeploymentRequest, DeploymentState, Page, PageOptions,
+    DeploymentRequest, DeploymentState, Page, PageOptions, full,
 };
 
 impl Client {
@@ -19,8 +22,7 @@ impl Client {
         prefix: &str,
         request: &DeploymentRequest,
     ) -> Result<Deployment, ClientError> {
-        let url = self.deployment_url(prefix, "_deployments", None)?;
-        self.call(with_json(self.request(Method::POST, url), request)?).await
+        self.post_deployment(prefix, request, false).await
     }
 
     /// Like [`Self::deploy`], but writes nothing.
@@ -29,9 +31,7 @@ impl Client {
         prefix: &str,
         request: &DeploymentRequest,
     ) -> Result<DeploymentPreview, ClientError> {
-        let mut url = self.deployment_url(prefix, "_deployments", None)?;
-        add_parameter(&mut url, "dry_run", Some(true));
-        self.call(with_json(self.request(Method::POST, url), request)?).await
+        self.post_deployment(prefix, request, true).await
     }
 
     /// Reads a page of the deployments to prefixes at, below and above this one, newest first.
@@ -89,6 +89,26 @@ impl Client {
         id: Option<&str>,
         verify: bool,
     ) -> Result<Delivery, ClientError> {
+        self.get_delivery(prefix, id, verify).await
+    }
+
+    async fn post_deployment<T: DeserializeOwned>(
+        &self,
+        prefix: &str,
+        request: &(impl Serialize + Sync),
+        is_dry_run: bool,
+    ) -> Result<T, ClientError> {
+        let mut url = self.deployment_url(prefix, "_deployments", None)?;
+        add_parameter(&mut url, "dry_run", is_dry_run.then_some(true));
+        self.call(with_json(self.request(Method::POST, url), request)?).await
+    }
+
+    async fn get_delivery<T: DeserializeOwned>(
+        &self,
+        prefix: &str,
+        id: Option<&str>,
+        verify: bool,
+    ) -> Result<T, ClientError> {
         let mut url = self.deployment_url(prefix, "_delivery", id)?;
         add_parameter(&mut url, "verify", verify.then_some(true));
         self.get_json(url).await
@@ -103,5 +123,53 @@ impl Client {
         let mut url = self.below_url(prefix, action)?;
         add_parameter(&mut url, "id", id);
         Ok(url)
+    }
+}
+
+impl FullClient<'_> {
+    /// See [`Client::deploy`].
+    pub async fn deploy(
+        self,
+        prefix: &str,
+        request: &full::DeploymentRequest,
+    ) -> Result<full::Deployment, ClientError> {
+        self.0.post_deployment(prefix, request, false).await
+    }
+
+    /// See [`Client::preview_deployment`].
+    pub async fn preview_deployment(
+        self,
+        prefix: &str,
+        request: &full::DeploymentRequest,
+    ) -> Result<DeploymentPreview, ClientError> {
+        self.0.post_deployment(prefix, request, true).await
+    }
+
+    /// See [`Client::deployments`].
+    pub async fn deployments(
+        self,
+        prefix: &str,
+        page: &PageOptions,
+    ) -> Result<Page<full::Deployment>, ClientError> {
+        self.0.get_json(self.0.page_url(prefix, "_deployments", page)?).await
+    }
+
+    /// See [`Client::deployment`].
+    pub async fn deployment(
+        self,
+        prefix: &str,
+        id: Option<&str>,
+    ) -> Result<full::DeploymentDetails, ClientError> {
+        self.0.get_json(self.0.deployment_url(prefix, "_deployment", id)?).await
+    }
+
+    /// See [`Client::delivery`].
+    pub async fn delivery(
+        self,
+        prefix: &str,
+        id: Option<&str>,
+        verify: bool,
+    ) -> Result<full::Delivery, ClientError> {
+        self.0.get_delivery(prefix, id, verify).await
     }
 }

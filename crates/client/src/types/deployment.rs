@@ -1,8 +1,12 @@
 //! Deployments: changes to a prefix that are written as a whole, recorded, and confirmed by nodes and edges.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 use uuid::Uuid;
 
+use super::deployment_intent::{CheckResult, DeploymentIntent, DeploymentKind, LastStage};
 use super::{BatchItem, Problem, Stored};
 
 /// The most keys that an atomic batch or a deployment changes.
@@ -11,7 +15,7 @@ pub const MAX_ATOMIC_KEYS: usize = 1_000;
 pub const MAX_ATOMIC_BYTES: usize = 4 << 20;
 
 /// The body of `POST /kv/{prefix}/_deployments`. It has at most one of `items`, `undo` and `restore`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct DeploymentRequest {
@@ -36,12 +40,24 @@ pub struct DeploymentRequest {
     /// Puts and deletes of keys at and below the prefix, as in an atomic batch.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub items: Vec<BatchItem>,
-    /// Reverts the changes of the deployment with this id. Nothing is written if one of its keys has changed since.
+    /// Reverts the changes of the deployment with this id. Nothing is written if one of its keys has changed since. Its
+    /// schemas are reverted too, except those that have changed since or that the caller may not change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undo: Option<String>,
     /// Makes the whole prefix equal to what it was right after the deployment with this id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<String>,
+    /// What the deployment is for. By default, that follows from the other fields. With `apply`, the keys without an item
+    /// are meant to keep their values, so a node that may have only a part of an earlier deployment writes them again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kind: Option<DeploymentKind>,
+    /// JSON Schemas by their patterns at and below the prefix. They are written together with the items, and apply to them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[cfg_attr(feature = "openapi", schema(value_type = BTreeMap<String, serde_json::Value>))]
+    pub schemas: BTreeMap<String, Box<RawValue>>,
+    /// The last stage that the rollout is going to change after this one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_stage: Option<LastStage>,
 }
 
 /// The record of a deployment.
@@ -84,6 +100,37 @@ pub struct Deployment {
     pub changed: u64,
     /// The number of keys that it has deleted.
     pub deleted: u64,
+    /// What it was meant to do. Nodes of release 0.3 omit this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub intent: Option<DeploymentIntent>,
+}
+
+impl Deployment {
+    /// What it was made for.
+    pub fn kind(&self) -> DeploymentKind {
+        let implied = || {
+            DeploymentKind::implied(&self.message, self.undoes.as_deref(), self.restores.as_deref())
+        };
+        self.intent.as_ref().map_or_else(implied, |intent| intent.kind)
+    }
+
+    /// See [`DeploymentIntent::origin`].
+    pub fn origin(&self) -> Option<&str> {
+        self.intent.as_ref()?.origin.as_deref()
+    }
+
+    /// See [`DeploymentIntent::schemas`].
+    pub fn schemas(&self) -> &[String] {
+        self.intent.as_ref().map_or(&[], |intent| &intent.schemas)
+    }
+
+    /// Whether the values that it leaves have a check that they have not passed.
+    pub fn is_unchecked(&self) -> bool {
+        self.intent
+            .as_ref()
+            .map_or(CheckResult::of_state(self.state), |intent| intent.check)
+            .is_open()
+    }
 }
 
 /// What has become of a deployment.
@@ -177,14 +224,34 @@ pub struct Delivery {
     pub deployment: Option<Deployment>,
     /// The id of the current deployment of the prefix.
     pub current: Option<String>,
-    /// With `verify`: whether the keys on this node differ from the hash of the current deployment.
+    /// With `verify`: whether the keys on this node differ from what the current deployment was meant to leave.
     pub drifted: Option<bool>,
+    /// Up to 1,000 of those keys, as far as their history shows them and the caller may read them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub drifted_keys: Vec<String>,
     /// All members of the cluster, or the lone node.
     pub nodes: Vec<NodeDelivery>,
     /// The edges that pull keys of the prefix.
     pub edges: Vec<EdgeDelivery>,
     /// The time of the node, in Unix milliseconds.
     pub now: u64,
+    /// What this node accepts. Nodes of release 0.3 omit this, and refuse `kind`, `schemas` and `last_stage` in a request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accepts: Option<DeploymentLimits>,
+}
+
+/// The settings of a node that can refuse a deployment, for callers who may not request a dry run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct DeploymentLimits {
+    /// The most bytes of a value.
+    pub value_size: usize,
+    /// The most levels of JSON.
+    pub json_depth: usize,
+    /// The most items of a request.
+    pub batch_items: usize,
+    /// Whether the node keeps history, without which it refuses retention periods and cannot undo a change.
+    pub history: bool,
 }
 
 /// What a node has confirmed.

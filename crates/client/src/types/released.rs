@@ -13,6 +13,7 @@ use uuid::Uuid;
 use super::batch::BatchItem;
 use super::cluster::{Convergence, Repair, display_name};
 use super::conflict::join_value;
+use super::deployment::{DeploymentChange, DeploymentState, EdgeDelivery, NodeDelivery};
 #[cfg(doc)]
 use super::full;
 use super::{RevisionOp, Superseded, Value, value::some};
@@ -214,4 +215,72 @@ impl ConflictVersion {
             }
         }
     }
+}
+
+/// The fields of [`full::DeploymentRequest`] that all releases with deployments have.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct DeploymentRequest {
+    pub id: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous: Option<String>,
+    #[serde(default)]
+    pub message: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub commit: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<String>,
+    #[serde(default)]
+    pub checking: bool,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub items: Vec<BatchItem>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub undo: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore: Option<String>,
+}
+
+/// The fields of [`full::Deployment`] that all releases with deployments have.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Deployment {
+    pub id: String,
+    pub prefix: String,
+    pub timestamp: u64,
+    pub node: Uuid,
+    pub author: Option<Uuid>,
+    pub author_name: Option<String>,
+    pub message: String,
+    pub commit: Option<String>,
+    pub rollout: Option<String>,
+    pub state: DeploymentState,
+    pub current: bool,
+    pub previous: Option<String>,
+    pub undoes: Option<String>,
+    pub restores: Option<String>,
+    pub hash: String,
+    pub created: u64,
+    pub changed: u64,
+    pub deleted: u64,
+}
+
+/// The fields of [`full::DeploymentDetails`] that all releases with deployments have.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct DeploymentDetails {
+    pub deployment: Deployment,
+    pub changes: Vec<DeploymentChange>,
+}
+
+/// The fields of [`full::Delivery`] that all releases with deployments have.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Delivery {
+    pub deployment: Option<Deployment>,
+    pub current: Option<String>,
+    pub drifted: Option<bool>,
+    pub nodes: Vec<NodeDelivery>,
+    pub edges: Vec<EdgeDelivery>,
+    pub now: u64,
 }

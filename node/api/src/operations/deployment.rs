@@ -1,17 +1,21 @@
 //! Deployments: atomic writes below a prefix, together with [records](kvs_storage::records::deployments) of them.
 //!
-//! [`deploy`] checks a request, and [`plan`] turns it into changes, with [`revert`] for an undo or a restore. [`list`]
-//! reads the records, [`state`] changes them, and [`delivery`] reports who has confirmed a deployment.
+//! [`deploy`] checks a request. [`plan`] turns it into changes of keys, with [`revert`] for an undo or a restore, and
+//! [`schemas`] into changes of schemas. [`records`] describes both. [`list`] reads the records, [`state`] changes them, and
+//! [`delivery`] reports who has confirmed a deployment.
 
 pub(crate) mod delivery;
 pub(crate) mod deploy;
 mod edges;
 pub(crate) mod list;
 mod plan;
+mod records;
 mod revert;
+mod schemas;
 pub(crate) mod state;
 
-use kvs_client::{Deployment, Stored, Value as ClientValue};
+use kvs_client::full::{Deployment, DeploymentIntent};
+use kvs_client::{Stored, Value as ClientValue};
 use kvs_core::{
     Body, Command, Condition, ContentType, Expiry, Key, Prefix, RecordId, Right, UserId, Version,
 };
@@ -82,7 +86,7 @@ fn write_record(
 }
 
 fn describe(context: &Context, prefix: &Key, stored: StoredEntry) -> Deployment {
-    let StoredEntry { entry, node, at, .. } = stored;
+    let StoredEntry { entry, node, at, intent, check, .. } = stored;
     let prefixes = context.database().deployments().read();
     let current = prefixes.get(prefix.as_str()).and_then(|deployed| deployed.current_id());
     Deployment {
@@ -104,6 +108,13 @@ fn describe(context: &Context, prefix: &Key, stored: StoredEntry) -> Deployment 
         created: entry.created,
         changed: entry.changed,
         deleted: entry.deleted,
+        intent: Some(DeploymentIntent {
+            kind: intent.kind,
+            origin: intent.origin,
+            check,
+            schemas: intent.schemas,
+            last_stage: intent.last_stage,
+        }),
     }
 }
 

@@ -19,6 +19,7 @@ pub(crate) use self::atomic::Atomic;
 pub(crate) use self::commit::{commit, commit_all, submit, submit_after};
 pub(super) use self::commit::{is_written, repeat};
 pub(crate) use self::prepare::{Checked, prepare};
+use super::schemas::NewSchema;
 use super::values::new_version_id;
 use super::{Context, Error, scopes};
 
@@ -72,6 +73,16 @@ impl Intent {
     pub(crate) fn with_purpose(self, purpose: Purpose) -> Self {
         Self { purpose, ..self }
     }
+
+    /// The bytes of its key and value.
+    pub(crate) fn size(&self) -> usize {
+        let value = match &self.change {
+            Change::Put(Body::Value(value), _) => value.len(),
+            Change::Patch(patch) => patch.len(),
+            Change::Put(..) | Change::Delete | Change::Tombstone => 0,
+        };
+        self.key.as_str().len() + value
+    }
 }
 
 /// Checks whether the node accepts client writes now.
@@ -98,13 +109,14 @@ pub(crate) fn check_writable(node: &Node) -> Result<(), Error> {
 pub(crate) async fn dry_run(
     context: &Context,
     intents: &[Intent],
+    schemas: &[NewSchema],
 ) -> Result<Vec<Option<Error>>, Error> {
     context.session.write_nothing();
     scopes::check_rights(&context.caller, &[Right::Write])?;
     read_ahead(context, intents).await;
     let mut refusals = Vec::with_capacity(intents.len());
     for intent in intents {
-        let refusal = prepare(context, intent).await.err();
+        let refusal = prepare::prepare_with(context, intent, schemas).await.err();
         refusals.push(refusal.map(|error| context.record_denial(error, Some(&intent.key))));
     }
     Ok(refusals)

@@ -117,7 +117,9 @@ pub(super) async fn masked_plan<'a>(
         let reveal =
             if is_hidden { Reveal::Nothing } else { by_mode(client, change.key, reveal).await };
         let values = [change.before.map(|item| &item.value), change.after];
-        KeyChange::new(plan.prefix(), change.key, values, reveal)
+        let mut shown = KeyChange::new(plan.prefix(), change.key, values, reveal);
+        shown.reverts_drift = plan.state.drifted_keys.contains(change.key);
+        shown
     });
     masking.buffered(CONCURRENCY).collect().await
 }

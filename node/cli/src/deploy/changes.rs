@@ -47,6 +47,9 @@ pub(crate) struct KeyChange<'a> {
     value: Option<String>,
     #[serde(flatten)]
     difference: Option<Difference>,
+    /// Whether it replaces a write that the current deployment did not mean, such as a manual fix.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) reverts_drift: bool,
 }
 
 impl<'a> KeyChange<'a> {
@@ -65,7 +68,7 @@ impl<'a> KeyChange<'a> {
             after.filter(|_| before.is_none()).map(|value| difference::summary(key, value, reveal));
         let difference =
             before.zip(after).map(|(old, new)| difference::between(key, old, new, reveal));
-        Self { prefix, key, action, value, difference }
+        Self { prefix, key, action, value, difference, reverts_drift: false }
     }
 
     /// The node may lack the values of such a change.
@@ -92,7 +95,11 @@ impl<'a> KeyChange<'a> {
             }
             (None, _) => self.value.iter().cloned().collect(),
         };
-        entry(self.action, &name(self.prefix, self.key), details)
+        let mut lines = entry(self.action, &name(self.prefix, self.key), details);
+        lines.extend(self.reverts_drift.then(|| {
+            "      ! reverts a manual change, or that of a concurrent deployment".to_owned()
+        }));
+        lines
     }
 
     pub(crate) fn print(&self, is_json: bool) -> CommandResult {

@@ -6,7 +6,8 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::Args;
-use kvs_client::{Client, ClientError, Delivery, ErrorClass, NodeDelivery};
+use kvs_client::full::Delivery;
+use kvs_client::{Client, ClientError, ErrorClass, NodeDelivery};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::Failure;
@@ -105,7 +106,8 @@ pub(super) async fn wait(
     let [mut pause, longest] = PAUSES;
     loop {
         let answer =
-            timeout_at(deadline + LAST_REQUEST, client.delivery(prefix, Some(id), false)).await;
+            timeout_at(deadline + LAST_REQUEST, client.full().delivery(prefix, Some(id), false))
+                .await;
         let answer = answer.map_err(|_elapsed| Failure::not_running("the node does not answer"))?;
         let is_open = |found: &Delivery| !is_done(found) && overtaking(found).is_none();
         let may_change = answer.as_ref().map_or_else(is_passing, is_open);

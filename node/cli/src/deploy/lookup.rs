@@ -1,6 +1,7 @@
 //! Finds deployments by their prefix and the beginning of their id.
 
-use kvs_client::{Client, ClientError, Deployment, DeploymentState, ErrorCode, PageOptions};
+use kvs_client::full::Deployment;
+use kvs_client::{Client, ClientError, ErrorCode, PageOptions};
 
 use super::state::managed_prefixes;
 use super::writer::Writer;
@@ -9,8 +10,6 @@ use crate::Failure;
 /// As for other ids, these are at least four characters after `d-`.
 const MIN_LENGTH: usize = 6;
 const MAX_LENGTH: usize = 64;
-/// How many deployments are searched for the origin of restored values. A node may list no more.
-const SEARCHED: usize = 100;
 
 /// Whether a deployment can have this id.
 pub(crate) fn is_id(text: &str) -> bool {
@@ -27,7 +26,7 @@ pub(super) async fn list(
 ) -> Result<Vec<Deployment>, ClientError> {
     let (mut found, mut options) = (Vec::new(), PageOptions::default());
     loop {
-        let page = client.deployments(prefix, &options).await?;
+        let page = client.full().deployments(prefix, &options).await?;
         found.extend(page.items.into_iter().filter(&is_wanted));
         options.after = page.next;
         if options.after.is_none() || found.len() >= limit {
@@ -37,30 +36,6 @@ pub(super) async fn list(
     }
 }
 
-/// Whether its check has not ended, or has failed without an undo.
-pub(super) const fn is_unchecked(deployment: &Deployment) -> bool {
-    matches!(deployment.state, DeploymentState::Checking | DeploymentState::Failed)
-}
-
-/// Follows undos and rollbacks back to the deployment that has written the values of this one, and returns it if it is
-/// unchecked.
-pub(super) async fn unchecked_origin(
-    client: &Client,
-    deployment: Option<&Deployment>,
-) -> Result<Option<Deployment>, ClientError> {
-    let goes_back =
-        |it: &Deployment| it.restores.is_some() || it.undoes.is_some() && it.undoes == it.previous;
-    let listed = match deployment.filter(|it| goes_back(it)) {
-        Some(last) => list(client, &last.prefix, SEARCHED, |it| it.prefix == last.prefix).await?,
-        None => Vec::new(),
-    };
-    let find = |id: Option<&String>| listed.iter().find(|it| Some(&it.id) == id);
-    let chain = std::iter::successors(deployment, |it| {
-        find(it.restores.as_ref().or_else(|| find(it.undoes.as_ref())?.previous.as_ref()))
-    });
-    Ok(chain.take(SEARCHED).find(|it| !goes_back(it)).filter(|it| is_unchecked(it)).cloned())
-}
-
 impl Writer<'_> {
     /// The only deployment of the prefix whose id is `id`, or begins with it.
     pub(crate) async fn search(
@@ -68,7 +43,7 @@ impl Writer<'_> {
         prefix: &str,
         id: &str,
     ) -> Result<Option<Deployment>, Failure> {
-        match self.client.delivery(prefix, Some(id), false).await {
+        match self.client.full().delivery(prefix, Some(id), false).await {
             Err(error) if error.code() == Some(ErrorCode::DeploymentAbsent) => {}
             exact => return Ok(exact?.deployment),
         }
@@ -88,7 +63,7 @@ impl Writer<'_> {
     pub(crate) async fn find(&self, prefix: &str, id: Option<&str>) -> Result<Deployment, Failure> {
         let found = match id {
             Some(id) => self.search(prefix, id).await?,
-            None => self.client.delivery(prefix, None, false).await?.deployment,
+            None => self.client.full().delivery(prefix, None, false).await?.deployment,
         };
         if let Some(deployment) = found {
             return Ok(deployment);

@@ -1,6 +1,7 @@
 //! What makes a prefix equal to its stage. There is no I/O here.
 
-use kvs_client::{BatchItem, Deployment, TreeItem, Value};
+use kvs_client::full::{Deployment, DeploymentKind, DeploymentRequest};
+use kvs_client::{BatchItem, MAX_ATOMIC_BYTES, MAX_ATOMIC_KEYS, TreeItem, Value};
 use kvs_config::Duration;
 use kvs_types::Mode;
 use kvs_types::json::compact;
@@ -10,11 +11,6 @@ use serde_json::value::RawValue;
 use super::state::{KeyMode, State};
 use super::target::{Retention, Stage};
 use crate::difference::is_same;
-
-/// The message of the deployment without changes that precedes narrower modes. A run that finds it still owes the barrier.
-pub(super) const ANNOUNCEMENT_MESSAGE: &str = "Begin to narrow modes";
-/// The message of the deployment without changes whose receipts prove that nodes have narrower modes.
-pub(super) const BARRIER_MESSAGE: &str = "Narrow modes before the values are written";
 
 #[derive(Debug)]
 pub(super) struct Plan<'a> {
@@ -97,15 +93,48 @@ impl<'a> Plan<'a> {
         self.state.unchecked().filter(|_| self.is_written())
     }
 
-    /// Whether the present values come from an undo or a rollback, which may have restored some that never passed a check.
-    pub(super) fn is_restored(&self) -> bool {
-        self.state.current.as_ref().is_some_and(|it| it.undoes.is_some() || it.restores.is_some())
+    /// The announcement or barrier after which an earlier run has ended. Nodes may then lack the modes.
+    pub(super) fn unfinished_narrowing(&self) -> Option<&'a Deployment> {
+        let narrows = |it: &&Deployment| {
+            matches!(it.kind(), DeploymentKind::Announcement | DeploymentKind::Barrier)
+        };
+        self.state.current.as_ref().filter(narrows).filter(|_| !self.stage.modes.is_empty())
     }
 
-    /// The announcement or barrier with this message at which an earlier run has ended. Nodes may then lack the modes.
-    pub(super) fn stopped_at(&self, message: &str) -> Option<&'a Deployment> {
-        let current = self.state.current.as_ref();
-        current.filter(|current| current.message == message && !self.stage.modes.is_empty())
+    /// Whether the values wait until all other nodes have narrower modes.
+    pub(super) fn needs_barrier(&self) -> bool {
+        self.state.nodes.len() > 1 && self.modes.iter().any(|change| change.narrowed().is_some())
+    }
+
+    /// Whether the deployment writes the schemas together with the values.
+    pub(super) fn carries_schemas(&self) -> bool {
+        let texts =
+            self.schemas.iter().flat_map(|change| change.before.into_iter().chain([change.after]));
+        let bytes: usize = texts.map(|text| text.get().len()).sum();
+        self.state.records_intents()
+            && self.schemas.len() <= MAX_ATOMIC_KEYS
+            && bytes <= MAX_ATOMIC_BYTES
+    }
+
+    /// A request of this kind, with the changes of the plan if it is an apply.
+    pub(super) fn request(&self, id: String, kind: DeploymentKind) -> DeploymentRequest {
+        let mut request = DeploymentRequest {
+            id,
+            previous: self.state.current.as_ref().map(|current| current.id.clone()),
+            kind: self.state.records_intents().then_some(kind),
+            ..DeploymentRequest::default()
+        };
+        if kind == DeploymentKind::Apply {
+            request.items = self.items();
+            if self.carries_schemas() {
+                request.schemas = self
+                    .schemas
+                    .iter()
+                    .map(|it| (it.pattern.to_owned(), it.after.to_owned()))
+                    .collect();
+            }
+        }
+        request
     }
 
     /// Whether a mode of the manifest, or the one that it replaces, hides the key from other users.
@@ -117,7 +146,7 @@ impl<'a> Plan<'a> {
     }
 
     /// The writes, each on the condition that its key is as it was planned.
-    pub(super) fn items(&self) -> Vec<BatchItem> {
+    fn items(&self) -> Vec<BatchItem> {
         self.changes.iter().map(Change::item).collect()
     }
 
@@ -137,12 +166,6 @@ impl<'a> Plan<'a> {
             _ => None,
         }
     }
-}
-
-/// The number of stages at the start that another stage with changes follows. `--check` tests them even if they have no
-/// changes, since their values may never have passed a check.
-pub(super) fn guarding(plans: &[Plan<'_>]) -> usize {
-    plans.iter().rposition(|plan| !plan.is_empty()).unwrap_or(0)
 }
 
 impl Change<'_> {

@@ -31,9 +31,18 @@ pub(super) struct Basis {
     nodes: BTreeSet<Uuid>,
     /// What each stage had.
     fingerprints: Vec<String>,
+    /// The prefixes that record the commit although they have no changes. Only Git can tell, which the apply may lack.
+    #[serde(default)]
+    recording: BTreeSet<String>,
 }
 
 impl Basis {
+    pub(super) fn records_commit(&self, at: usize, plan: &Plan<'_>) -> bool {
+        self.recording.contains(plan.prefix())
+            && plan.is_empty()
+            && self.mismatch(at, plan).is_none()
+    }
+
     /// Why the stage with this index is not as it was planned.
     pub(super) fn mismatch(&self, at: usize, plan: &Plan<'_>) -> Option<String> {
         let prefix = plan.prefix();
@@ -50,10 +59,16 @@ impl Basis {
     }
 }
 
-pub(super) fn write(path: &Path, target: &Target, plans: &[Plan<'_>]) -> CommandResult {
+pub(super) fn write(
+    path: &Path,
+    target: &Target,
+    plans: &[Plan<'_>],
+    recording: &[&Plan<'_>],
+) -> CommandResult {
     let fingerprints = plans.iter().map(|plan| plan.state.fingerprint()).collect();
     let nodes = plans.iter().flat_map(|plan| &plan.state.nodes).map(|node| node.id).collect();
-    let basis = Basis { nodes, fingerprints };
+    let recording = recording.iter().map(|plan| plan.prefix().to_owned()).collect();
+    let basis = Basis { nodes, fingerprints, recording };
     let mut content = serde_json::to_vec(&PlanFile { kvs_plan: FORMAT, basis, target })?;
     content.push(b'\n');
     draft::replace(path, &content, PRIVATE, Survives::OldOrNew)

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use kvs_client::Deployment;
+use kvs_client::full::Deployment;
 use kvs_system::text::escaped;
 use serde::Serialize;
 

@@ -1,7 +1,8 @@
 //! `kvs deployment`.
 
 use clap::{Args, Subcommand};
-use kvs_client::{Deployment, DeploymentState};
+use kvs_client::DeploymentState;
+use kvs_client::full::{CheckResult, Deployment};
 use kvs_system::config::Environment;
 use kvs_system::text::escaped;
 
@@ -86,7 +87,7 @@ struct Selection {
 /// Revert the changes of a deployment, as a new deployment
 ///
 /// Shows the differences and asks. Writes nothing if one of its keys has changed since; `kvs rollback --to` also replaces
-/// such keys. Schemas, modes and retention periods stay as they are.
+/// such keys. Its schemas are undone too, but modes and retention periods stay as they are.
 #[derive(Debug, Args)]
 struct Undo {
     /// Reason, for the list of deployments
@@ -225,7 +226,7 @@ impl Release {
 }
 
 async fn show(writer: Writer<'_>, found: &Deployment, reveal: RevealOptions) -> CommandResult {
-    let details = writer.client.deployment(&found.prefix, Some(&found.id)).await?;
+    let details = writer.client.full().deployment(&found.prefix, Some(&found.id)).await?;
     let is_json = writer.remote.json;
     if is_json {
         output::json(&details.deployment)?;
@@ -249,12 +250,17 @@ fn print_record(deployment: &Deployment) -> CommandResult {
         ("id", Some(id.clone())),
         ("prefix", Some(prefix.clone())),
         ("state", Some(format!("{}{current}", state(deployment.state)))),
+        (
+            "check",
+            deployment.intent.as_ref().and_then(|intent| check(intent.check)).map(str::to_owned),
+        ),
         ("written", Some(format::time(deployment.timestamp))),
         ("by", Some(author(deployment))),
         ("commit", deployment.commit.clone()),
         ("message", Some(deployment.message.clone()).filter(|message| !message.is_empty())),
         ("undoes", deployment.undoes.clone()),
         ("restores", deployment.restores.clone()),
+        ("schemas", Some(deployment.schemas().join(", ")).filter(|patterns| !patterns.is_empty())),
         ("keys", Some(format!("{created} created, {changed} changed, {deleted} deleted"))),
     ];
     let mut rows = rows.into_iter().filter_map(|(label, text)| Some((label, text?)));
@@ -271,5 +277,14 @@ pub(super) const fn state(state: DeploymentState) -> &'static str {
         DeploymentState::Checking => "checking",
         DeploymentState::Failed => "failed",
         DeploymentState::Undone => "undone",
+    }
+}
+
+const fn check(result: CheckResult) -> Option<&'static str> {
+    match result {
+        CheckResult::None => None,
+        CheckResult::Pending => Some("not ended"),
+        CheckResult::Passed => Some("passed"),
+        CheckResult::Failed => Some("failed"),
     }
 }

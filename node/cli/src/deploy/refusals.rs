@@ -3,13 +3,18 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
-use kvs_client::{ErrorCode, MAX_ATOMIC_BYTES, MAX_ATOMIC_KEYS, RefusedChange, Value, Violation};
+use kvs_client::full::DeploymentLimits;
+use kvs_client::{
+    ErrorCode, JSON_CONTENT_TYPE, MAX_ATOMIC_BYTES, MAX_ATOMIC_KEYS, RefusedChange, Value,
+    Violation,
+};
 use kvs_schema::{KeyPattern, Schema};
 use kvs_types::{Key, Right};
 
 use super::delivery::unreachable_sites;
 use super::plan::Plan;
 use super::state::Caller;
+use super::target::FileValue;
 use crate::format::{counted, shell_word};
 
 /// The options that accept a risk.
@@ -94,6 +99,46 @@ fn sites(plan: &Plan<'_>) -> Option<String> {
         "{sites}; a deployment to {} that is made there would be merged with this one key by key. If there is none, \
          add --allow-unreachable-sites",
         plan.prefix()
+    ))
+}
+
+/// What the settings of the node refuse.
+pub(super) fn of_limits(plan: &Plan<'_>) -> Vec<String> {
+    let Some(DeploymentLimits { value_size, json_depth, batch_items, history }) =
+        plan.state.accepts
+    else {
+        return Vec::new();
+    };
+    let (prefix, keys) = (plan.prefix(), plan.changes.len());
+    let values = plan.changes.iter().filter_map(|change| {
+        let FileValue { file, value, .. } = plan.stage.values.get(change.key)?;
+        let (key, size) = (change.key, value.as_bytes().len());
+        if size > value_size {
+            return Some(format!("file {file}: {key} has {size} bytes, and the node's limits.value_size is {value_size}"));
+        }
+        let json = Some(value).filter(|value| value.content_type() == JSON_CONTENT_TYPE)?;
+        kvs_types::json::check(json.as_bytes(), json_depth).err().map(|error| format!("file {file}: {key}: {error}"))
+    });
+    let items = (batch_items < keys && keys <= MAX_ATOMIC_KEYS)
+        .then(|| format!("this changes {keys} keys of {prefix}, and the node's limits.batch_items is {batch_items}"));
+    let retention = plan.retention.filter(|change| !change.is_default && !history).map(|_| {
+        format!("the node keeps no history, so {prefix} cannot have a retention period; write `retention: unchanged`")
+    });
+    values.chain(items).chain(retention).collect()
+}
+
+/// A node that would keep the values waiting for narrower modes.
+pub(super) fn of_barrier(plan: &Plan<'_>) -> Option<String> {
+    let waits = plan.needs_barrier() || !plan.is_empty() && plan.unfinished_narrowing().is_some();
+    let absent = plan
+        .state
+        .nodes
+        .iter()
+        .find(|node| waits && !node.reachable && (plan.needs_barrier() || !node.delivered))?;
+    Some(format!(
+        "all nodes must confirm the narrower modes of {}, and {} cannot be reached",
+        plan.prefix(),
+        absent.name
     ))
 }
 

@@ -1,14 +1,15 @@
 //! `kvs rollback --to DEPLOYMENT` and `kvs deployment undo`. The node computes and writes both, as it does for the console.
 
-use kvs_client::{Deployment, DeploymentRequest, DeploymentState, ErrorCode};
+use kvs_client::full::{Deployment, DeploymentRequest};
+use kvs_client::{DeploymentState, ErrorCode};
 use kvs_system::text::escaped;
 
 use super::changes::{KeyChange, Totals};
 use super::delivery::unreachable_sites;
 use super::progress::Event;
-use super::stage::undo_request;
+use super::stage::{note_kept_schemas, undo_request};
 use super::writer::{Writer, new_id};
-use super::{access, lookup, refusals, review};
+use super::{access, older_nodes, refusals, review};
 use crate::difference::Reveal;
 use crate::{CommandResult, Failure, output, terminal};
 
@@ -27,7 +28,8 @@ impl Revert<'_> {
         let Deployment { prefix, id, state, .. } = target;
         if *state == DeploymentState::Undone {
             output::notice(format_args!("{id} was undone, so its values may be bad"));
-        } else if lookup::unchecked_origin(self.writer.client, Some(target)).await?.is_some() {
+        } else if older_nodes::with_intent(self.writer.client, target.clone()).await?.is_unchecked()
+        {
             output::notice(format_args!("the values of {id} have not passed their check"));
         }
         let message = format!("Roll back to {id}");
@@ -37,30 +39,29 @@ impl Revert<'_> {
             restore: Some(id.clone()),
             ..DeploymentRequest::default()
         };
-        self.run(prefix, request, &format!("Roll {} back to {id}?", escaped(prefix))).await
+        self.run(target, request, &format!("Roll {} back to {id}?", escaped(prefix))).await
     }
 
     /// Reverts only the changes of the deployment.
     pub(super) async fn undo(&self, deployment: &Deployment) -> CommandResult {
-        self.run(
-            &deployment.prefix,
-            undo_request(deployment, None),
-            &format!("Undo {}?", deployment.id),
-        )
-        .await
+        for pattern in deployment.schemas() {
+            output::notice(format_args!("this also undoes the change of the schema of {pattern}"));
+        }
+        self.run(deployment, undo_request(deployment, None), &format!("Undo {}?", deployment.id))
+            .await
     }
 
     async fn run(
         &self,
-        prefix: &str,
+        subject: &Deployment,
         mut request: DeploymentRequest,
         question: &str,
     ) -> CommandResult {
-        let client = self.writer.client;
-        let now = client.delivery(prefix, None, false).await?;
+        let (client, prefix) = (self.writer.client, &subject.prefix);
+        let now = client.full().delivery(prefix, None, true).await?;
         request.previous = now.current;
         request.message = self.message.map_or(request.message, str::to_owned);
-        let preview = client.preview_deployment(prefix, &request).await;
+        let preview = client.full().preview_deployment(prefix, &request).await;
         let preview = preview.map_err(|error| Failure::for_key(prefix, error))?;
         let changes = access::masked(client, prefix, &preview.changes, self.reveal).await;
         output::even_if_closed(self.print(prefix, &changes))?;
@@ -78,8 +79,8 @@ impl Revert<'_> {
         if self.dry_run {
             return Ok(());
         }
-        // An undo is recorded even so, since it ends a check.
-        if preview.changes.is_empty() && request.undo.is_none() {
+        // An undo is recorded even so, since it ends a check, and so is a rollback that ends drift.
+        if preview.changes.is_empty() && request.undo.is_none() && now.drifted != Some(true) {
             return self.wait(now.deployment.as_ref()).await;
         }
         // Unlike an apply, this needs no option: an outage must not stand in the way of its remedy.
@@ -91,6 +92,9 @@ impl Revert<'_> {
         terminal::confirm(self.yes, question)?;
         let written = self.writer.deploy(prefix, &request).await?;
         self.writer.report(prefix, &Event::written(&written));
+        if request.undo.is_some() {
+            note_kept_schemas(subject, &written);
+        }
         self.wait(Some(&written)).await
     }
 

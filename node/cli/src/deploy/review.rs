@@ -3,19 +3,20 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kvs_client::{Client, Deployment, DeploymentRequest, DeploymentState, ErrorCode};
+use kvs_client::full::{DeploymentKind, DeploymentRequest};
+use kvs_client::{Client, DeploymentState, ErrorCode};
 use kvs_types::Right;
 
+use super::access;
 use super::check::Check;
-use super::delivery::unreachable_sites;
-use super::git::{self, Git, Order};
-use super::plan::{ANNOUNCEMENT_MESSAGE, BARRIER_MESSAGE, Plan, guarding};
+use super::git::Git;
+use super::plan::Plan;
 use super::plan_file::Basis;
 use super::refusals::{self, Allowed};
+use super::schedule::Schedule;
 use super::state::{Caller, State};
 use super::target::{Retention, Target};
 use super::writer::new_id;
-use super::{access, checkout, lookup};
 use crate::format::{self, shell_word};
 use crate::remote::Remote;
 use crate::{CommandResult, Failure, output};
@@ -106,9 +107,7 @@ impl<'a> Review<'a> {
             reasons.extend(self.of_access(plan).await?);
         }
         if plans.iter().any(|plan| !plan.is_empty() && self.is_for_others(plan.prefix())) {
-            output::notice(
-                "you may only read, so the permissions to write and the node's own limits were not checked",
-            );
+            output::notice("you may only read, so the permissions to write were not checked");
         }
         refuse(
             reasons,
@@ -118,96 +117,6 @@ impl<'a> Review<'a> {
                 "This plan cannot be applied."
             },
         )
-    }
-
-    async fn of_origin(&self, at: usize, plan: &Plan<'_>) -> Result<Option<String>, Failure> {
-        match self.origin {
-            Origin::PlanFile(basis) => Ok(basis.mismatch(at, plan)),
-            Origin::Files(_) if self.allowed.any_commit => Ok(None),
-            Origin::Files(git) => {
-                let Some(deployed) = self.commit_to_follow(plan).await? else { return Ok(None) };
-                match git.order(plan.prefix(), &deployed, self.target.commit.as_deref()) {
-                    Order::Follows => {}
-                    Order::Unknown(notice) => output::notice(notice),
-                    Order::Refused(reason) => return Ok(Some(reason)),
-                }
-                Ok(None)
-            }
-        }
-    }
-
-    /// The stages without changes that have to record the commit all the same.
-    pub(super) async fn stages_to_record<'p>(
-        &self,
-        plans: &'p [Plan<'p>],
-    ) -> Result<Vec<&'p Plan<'p>>, Failure> {
-        let (mut stages, commit) = (Vec::new(), self.target.commit.as_deref());
-        // After a force push, a stage that kept its commit would refuse all later ones.
-        for plan in plans.iter().filter(|_| self.allowed.any_commit && commit.is_some()) {
-            if let (Origin::Files(git), Some(deployed)) =
-                (self.origin, self.commit_at_rest(plan).await?)
-                && let Order::Refused(_) = git.order(plan.prefix(), &deployed, commit)
-            {
-                stages.push(plan);
-            }
-        }
-        // One stage is enough here, since an apply compares its commit with those of all.
-        if stages.is_empty() && self.skips_commits(plans).await? {
-            stages.extend(plans.first());
-        }
-        Ok(stages)
-    }
-
-    /// The commit of a stage without changes, unless a record would overtake a check, a wait for modes, or a deployment at
-    /// another site.
-    async fn commit_at_rest(&self, plan: &Plan<'_>) -> Result<Option<String>, Failure> {
-        let is_at_rest = plan.is_empty()
-            && plan.state.unchecked_origin.is_none()
-            && plan.stopped_at(ANNOUNCEMENT_MESSAGE).or(plan.stopped_at(BARRIER_MESSAGE)).is_none()
-            && (self.allowed.unreachable_sites || unreachable_sites(&plan.state.nodes).is_none());
-        if is_at_rest { self.commit_to_follow(plan).await } else { Ok(None) }
-    }
-
-    /// Whether the commit changes nothing, but follows others that have changed the files. It is then usually a revert, and
-    /// has to be recorded so that the job of the reverted commit is refused. Commits of other folders need no record.
-    async fn skips_commits(&self, plans: &[Plan<'_>]) -> Result<bool, Failure> {
-        let (Origin::Files(git @ Git::WorkTree { folder, .. }), Some(commit)) =
-            (self.origin, &self.target.commit)
-        else {
-            return Ok(false);
-        };
-        for plan in plans {
-            let Some(deployed) = self.commit_at_rest(plan).await? else { return Ok(false) };
-            if let Order::Refused(reason) = git.order(plan.prefix(), &deployed, Some(commit))
-                && !self.allowed.any_commit
-            {
-                output::notice(format_args!("this commit is not recorded: {reason}"));
-                return Ok(false);
-            }
-            if !git::has_changes_between(folder, &checkout::link_targets(folder), &deployed, commit)
-            {
-                return Ok(false);
-            }
-        }
-        Ok(true)
-    }
-
-    /// The commit that was applied last and not undone. A rollback does not make the commits before that one new again.
-    async fn commit_to_follow(&self, plan: &Plan<'_>) -> Result<Option<String>, Failure> {
-        let Some(current) = &plan.state.current else { return Ok(None) };
-        let is_from_files = |found: &Deployment| {
-            found.prefix == plan.prefix()
-                && found.undoes.is_none()
-                && found.restores.is_none()
-                && found.state != DeploymentState::Undone
-                && ![ANNOUNCEMENT_MESSAGE, BARRIER_MESSAGE].contains(&found.message.as_str())
-        };
-        let commits = current.commit.as_deref().zip(self.target.commit.as_deref());
-        if is_from_files(current) || commits.is_some_and(|(old, new)| git::is_same(old, new)) {
-            return Ok(current.commit.clone());
-        }
-        let newest = lookup::list(self.client, plan.prefix(), 1, is_from_files).await?.pop();
-        Ok(newest.and_then(|found| found.commit).or_else(|| current.commit.clone()))
     }
 
     async fn of_access(&self, plan: &Plan<'_>) -> Result<Vec<String>, Failure> {
@@ -223,10 +132,16 @@ impl<'a> Review<'a> {
         // The deletes of a plan file were accepted when it was made.
         let mass_delete = self.allowed.mass_delete || matches!(self.origin, Origin::PlanFile(_));
         let mut reasons = refusals::of_prefix(plan, Allowed { mass_delete, ..self.allowed });
+        reasons.extend(refusals::of_limits(plan));
+        // An apply waits for such nodes, since they may only be restarting.
+        reasons.extend(refusals::of_barrier(plan).filter(|_| self.message.is_none()));
         let mut by_key = refusals::violations(plan);
-        if reasons.is_empty() && !plan.is_empty() && !self.is_for_others(plan.prefix()) {
+        let writes = !plan.is_empty() && !self.is_for_others(plan.prefix());
+        if writes && reasons.is_empty() {
             reasons.extend(refusals::of_rules(plan, &self.caller));
             reasons.extend(refusals::of_modes(plan, &self.caller));
+        }
+        if writes && reasons.is_empty() {
             by_key = self.of_node(plan).await?.into_iter().chain(by_key).collect();
         }
         let in_file = |(key, reason): (String, String)| match plan.stage.values.get(&key) {
@@ -239,18 +154,15 @@ impl<'a> Review<'a> {
     /// What the node would refuse, by key.
     async fn of_node(&self, plan: &Plan<'_>) -> Result<BTreeMap<String, String>, Failure> {
         let request = DeploymentRequest {
-            id: new_id('d'),
-            previous: plan.state.current.as_ref().map(|current| current.id.clone()),
             message: self.message.unwrap_or_default().to_owned(),
-            items: plan.items(),
-            ..DeploymentRequest::default()
+            ..plan.request(new_id('d'), DeploymentKind::Apply)
         };
-        let preview = self.client.preview_deployment(plan.prefix(), &request).await;
+        let preview = self.client.full().preview_deployment(plan.prefix(), &request).await;
         let mut refusals =
             preview.map_err(|error| Failure::for_key(plan.prefix(), error))?.refusals;
-        // The node still has the schemas that the plan replaces.
+        let has_other_schemas = !plan.schemas.is_empty() && !plan.carries_schemas();
         refusals.retain(|refusal| {
-            plan.schemas.is_empty() || refusal.problem.code() != ErrorCode::SchemaViolated
+            !has_other_schemas || refusal.problem.code() != ErrorCode::SchemaViolated
         });
         Ok(refusals
             .iter()
@@ -260,6 +172,12 @@ impl<'a> Review<'a> {
 
     /// A check is worthless if its failure cannot be undone.
     fn of_check(&self, plans: &[Plan<'_>], (check, wait): (&Check, Duration)) -> Option<String> {
+        let lacks_history = |plan: &Plan<'_>| plan.state.accepts.is_some_and(|node| !node.history);
+        if plans.iter().any(lacks_history) {
+            output::notice(
+                "the node keeps no history, so a failed check cannot undo changed values",
+            );
+        }
         let creates = |plan: &&Plan<'_>| plan.changes.iter().any(|change| change.before.is_none());
         let mut creating = plans.iter().filter(creates).map(Plan::prefix);
         if let Some(prefix) = creating.find(|prefix| !self.caller.may(Right::Delete, prefix)) {
@@ -267,12 +185,10 @@ impl<'a> Review<'a> {
                 "undoing a failed check deletes the new keys, which requires the scope delete:{prefix}"
             ));
         }
-        let checked = plans.iter().enumerate().filter(|(at, plan)| {
-            *at < guarding(plans) || !plan.is_empty() || plan.unchecked().is_some()
-        });
+        let schedule = Schedule::new(plans, self.target.commit.as_deref(), true);
         // Modes can have a delivery of their own.
         let waits = |plan: &Plan<'_>| wait * (1 + u32::from(!plan.modes.is_empty()));
-        let needed: Duration = checked.map(|(_, plan)| waits(plan) + check.longest()).sum();
+        let needed: Duration = schedule.checked().map(|plan| waits(plan) + check.longest()).sum();
         let left =
             Duration::from_millis(self.caller.expires?.saturating_sub(plans.last()?.state.read_at));
         (left < needed).then(|| {

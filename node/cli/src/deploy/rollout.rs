@@ -1,15 +1,17 @@
 //! Applies the stages in turn: each is written, delivered and checked before the next one begins.
 
-use kvs_client::{Deployment, DeploymentRequest, DeploymentState};
+use kvs_client::DeploymentState;
+use kvs_client::full::{Deployment, DeploymentKind, DeploymentRequest, LastStage};
 use tokio::time::Instant;
 
 use super::check::Check;
 use super::delivery::Share;
 use super::exit;
 use super::interruption::Interruption;
-use super::plan::{Plan, guarding};
+use super::plan::Plan;
 use super::progress::Event;
-use super::writer::{Writer, new_id};
+use super::schedule::{Schedule, Step};
+use super::writer::{Writer, may_be_written, new_id};
 use crate::{CommandResult, Failure, output};
 
 #[derive(Debug)]
@@ -35,16 +37,18 @@ type Written<'a> = Vec<(&'a Plan<'a>, Deployment)>;
 
 impl<'a> Rollout<'a> {
     pub(super) async fn run(self) -> CommandResult {
-        let (id, mut written) = (self.id(), Written::new());
-        let mut remaining = self.plans.iter().enumerate();
-        while let Some((at, plan)) = remaining.next() {
-            let guards = self.check.is_some() && at < guarding(self.plans);
-            let failure = match self.apply(plan, &id, guards, &mut written).await {
+        let Schedule { rollout, steps } =
+            Schedule::new(self.plans, self.commit, self.check.is_some());
+        let (id, mut written) =
+            (rollout.map_or_else(|| new_id('r'), str::to_owned), Written::new());
+        let mut remaining = steps.into_iter();
+        while let Some((plan, step)) = remaining.next() {
+            let failure = match self.take(step, plan, &id, &mut written).await {
                 Ok(()) => continue,
                 Err(Stop::Undo(reason)) => self.undo(&written, &reason).await,
                 Err(Stop::Leave(failure)) => failure,
             };
-            for (_, plan) in remaining.filter(|(_, plan)| !plan.is_empty()) {
+            for (plan, _) in remaining.filter(|(plan, _)| !plan.is_empty()) {
                 self.writer.report(plan.prefix(), &Event::NotStarted);
             }
             return Err(failure);
@@ -73,52 +77,43 @@ impl<'a> Rollout<'a> {
         Ok(())
     }
 
-    /// A run that resumes a check continues its rollout, so that a failure also undoes the stages of the killed run.
-    fn id(&self) -> String {
-        let mut resumed =
-            self.plans.iter().filter_map(Plan::unchecked).filter(|_| self.check.is_some());
-        resumed.find_map(|deployment| deployment.rollout.clone()).unwrap_or_else(|| new_id('r'))
-    }
-
-    /// A stage that `guards` later ones is checked even if it has no changes.
-    async fn apply(
+    async fn take(
         &self,
+        step: Step<'_>,
         plan: &'a Plan<'a>,
         rollout: &str,
-        guards: bool,
         written: &mut Written<'a>,
     ) -> Result<(), Stop> {
-        let deployment = match (plan.unchecked(), &plan.state.current) {
-            (Some(unchecked), _) if self.check.is_some() => {
+        let deployment = match step {
+            Step::Write(last_stage) => self.write(plan, (rollout, last_stage), written).await?,
+            Step::Resume(unchecked) => {
                 self.writer.report(plan.prefix(), &Event::Resumed { id: &unchecked.id });
                 unchecked.clone()
             }
-            // The killed run has finished this stage.
-            (_, Some(current))
-                if plan.is_written() && current.rollout.as_deref() == Some(rollout) =>
-            {
-                written.push((plan, current.clone()));
-                return self.wait(current, written).await;
+            Step::Adopt(finished) => {
+                written.push((plan, finished.clone()));
+                return self.wait(finished, written).await;
             }
-            _ if !plan.is_empty() => self.write(plan, rollout, written).await?,
-            // A check needs a deployment, whose delivery it follows.
-            (_, None) if guards => self.write(plan, rollout, written).await?,
-            (_, Some(current)) if guards || self.check.is_some() && plan.is_restored() => {
-                return self.check_unchanged(plan, current, written).await;
-            }
-            (_, None) => return Ok(()),
-            // An earlier run may have ended before the delivery.
-            (_, Some(current)) => return self.wait(current, written).await,
+            Step::Check(current) => return self.check_unchanged(plan, current, written).await,
+            Step::Await(current) => return self.wait(current, written).await,
+            Step::Skip => return Ok(()),
         };
         written.push((plan, deployment.clone()));
         if self.check.is_none() {
             self.relax(plan).await.map_err(Stop::Leave)?;
         }
         self.wait(&deployment, written).await?;
-        match self.check {
-            Some(check) => self.run_check(check, &deployment, Some(&deployment)).await,
-            None => Ok(()),
+        let Some(check) = self.check else { return Ok(()) };
+        let result = self.run_check(check, &deployment, Some(&deployment.id)).await;
+        if matches!(result, Err(Stop::Undo(_))) {
+            // The undo is more urgent than a second attempt. The check then counts as unfinished, and so not as passed.
+            let _unrecorded = self
+                .writer
+                .client
+                .set_deployment_state(plan.prefix(), &deployment.id, DeploymentState::Failed)
+                .await;
         }
+        result
     }
 
     /// A failure undoes the stages before this one, which has nothing to undo itself.
@@ -130,39 +125,47 @@ impl<'a> Rollout<'a> {
     ) -> Result<(), Stop> {
         let Some(check) = self.check else { return Ok(()) };
         self.wait(current, written).await?;
-        self.run_check(check, current, plan.state.unchecked_origin.as_ref()).await.map_err(|stop| {
-            let Stop::Undo(reason) = stop else { return stop };
-            let reason =
-                format!("{reason}\n{} had these values already, and keeps them.", current.prefix);
-            if written.is_empty() {
-                Stop::Leave(Failure::new(format!("{reason}\nNothing was changed.")))
-            } else {
-                Stop::Undo(reason)
-            }
-        })
+        // Only a node that records origins passes the result on to them.
+        let id =
+            if plan.state.records_intents() { Some(current.id.as_str()) } else { current.origin() };
+        self.run_check(check, current, id.filter(|_| current.is_unchecked())).await.map_err(
+            |stop| {
+                let Stop::Undo(reason) = stop else { return stop };
+                let reason = format!(
+                    "{reason}\n{} had these values already, and keeps them.",
+                    current.prefix
+                );
+                if written.is_empty() {
+                    Stop::Leave(Failure::new(format!("{reason}\nNothing was changed.")))
+                } else {
+                    Stop::Undo(reason)
+                }
+            },
+        )
     }
 
     async fn write(
         &self,
         plan: &Plan<'_>,
-        rollout: &str,
+        (rollout, last_stage): (&str, Option<LastStage>),
         written: &Written<'_>,
     ) -> Result<Deployment, Stop> {
         let request = DeploymentRequest {
-            id: new_id('d'),
             message: self.message.to_owned(),
             commit: self.commit.map(str::to_owned),
             rollout: Some(rollout.to_owned()),
             checking: self.check.is_some(),
-            ..DeploymentRequest::default()
+            last_stage,
+            ..plan.request(new_id('d'), DeploymentKind::Apply)
         };
         let failure = match self.writer.write_stage(plan, request, &self.interruption).await {
             Ok(deployment) => return Ok(deployment),
             Err(failure) => failure,
         };
-        let may_be_written = matches!(failure.code(), exit::UNCONFIRMED | exit::UNKNOWN);
         match self.interruption.unless(async {}).await {
-            Err(reason) if self.undoes(written) && !may_be_written => Err(Stop::Undo(reason)),
+            Err(reason) if self.undoes(written) && !may_be_written(&failure) => {
+                Err(Stop::Undo(reason))
+            }
             _ => Err(Stop::Leave(failure)),
         }
     }
@@ -195,12 +198,12 @@ impl<'a> Rollout<'a> {
         self.check.is_some() && !written.is_empty()
     }
 
-    /// `unchecked` is the deployment that has written the values, unless it has passed a check already.
+    /// `unchecked` is the id of the deployment that gets the result, unless the values have passed a check already.
     async fn run_check(
         &self,
         check: &Check,
         deployment: &Deployment,
-        unchecked: Option<&Deployment>,
+        unchecked: Option<&str>,
     ) -> Result<(), Stop> {
         let (Deployment { prefix, id, .. }, start) = (deployment, Instant::now());
         let result = check.repeat(deployment, &self.interruption).await;
@@ -223,14 +226,15 @@ impl<'a> Rollout<'a> {
     async fn record_pass(
         &self,
         Deployment { prefix, id, .. }: &Deployment,
-        unchecked: Option<&Deployment>,
+        unchecked: Option<&str>,
     ) -> CommandResult {
         let (writer, client) = (self.writer, self.writer.client);
-        let now = writer.repeat(async || client.delivery(prefix, Some(id), true).await).await?;
+        let now =
+            writer.repeat(async || client.full().delivery(prefix, Some(id), true).await).await?;
         if now.current.as_ref() != Some(id) || now.drifted == Some(true) {
             return Err(Failure::new("the prefix was changed meanwhile, so that proves nothing"));
         }
-        let Some(Deployment { id, .. }) = unchecked else { return Ok(()) };
+        let Some(id) = unchecked else { return Ok(()) };
         writer
             .repeat(async || {
                 client.set_deployment_state(prefix, id, DeploymentState::Applied).await
@@ -242,7 +246,7 @@ impl<'a> Rollout<'a> {
     /// The id of the current deployment of its prefix, if another rollout has written that.
     async fn later_apply(&self, own: &Deployment) -> Option<String> {
         let current =
-            self.writer.client.delivery(&own.prefix, None, false).await.ok()?.deployment?;
+            self.writer.client.full().delivery(&own.prefix, None, false).await.ok()?.deployment?;
         (current.rollout.is_some() && current.rollout != own.rollout).then_some(current.id)
     }
 
@@ -250,7 +254,7 @@ impl<'a> Rollout<'a> {
         let (mut kept, mut stages) = (Vec::new(), written.iter().rev());
         while let Some((plan, deployment)) = stages.next() {
             let (prefix, list) = (plan.prefix(), self.writer.command("list", plan.prefix()));
-            if !self.writer.undo_stage(plan, deployment).await {
+            let Some(undo) = self.writer.undo_stage(plan, deployment).await else {
                 kept.push(format!("The undo has failed for {prefix}; see: {list}"));
                 if let Some(later) = self.later_apply(deployment).await {
                     kept.push(format!("Another job has applied {later} there."));
@@ -260,13 +264,12 @@ impl<'a> Rollout<'a> {
                         format!("{prefix} was not undone, since that job may rely on it. If it does not, run: {undo} {id}")
                     }));
                 }
-            } else if let Some(earlier) =
-                plan.state.unchecked_origin.as_ref().filter(|it| it.id != deployment.id)
-            {
+                continue;
+            };
+            if let Some(earlier) = undo.origin().filter(|_| undo.is_unchecked()) {
                 // It may have been in use for weeks, so a person decides.
                 kept.push(format!(
-                    "{prefix} is back at {}, which has not passed its check either; to choose a rollback, see: {list}",
-                    earlier.id
+                    "{prefix} is back at {earlier}, which has not passed its check either; to choose a rollback, see: {list}"
                 ));
             }
         }

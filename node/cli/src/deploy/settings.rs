@@ -1,8 +1,7 @@
-//! Writes the retention period, schemas and modes of a stage. Unlike its values, each is a write of its own.
+//! Writes the retention period and the modes of a stage. Unlike its values, each is a write of its own.
 
 use kvs_client::{ClientError, ErrorCode, MetadataPatch, ModeSetting};
 use kvs_types::Mode;
-use serde_json::value::RawValue;
 
 use super::plan::{Plan, RetentionChange};
 use super::writer::Writer;
@@ -34,20 +33,6 @@ impl Writer<'_> {
             Some(change) => self.set_retention(plan.prefix(), change).await,
             None => Ok(()),
         }
-    }
-
-    pub(super) async fn set_schemas(&self, plan: &Plan<'_>) -> CommandResult {
-        for change in &plan.schemas {
-            self.set_schema(change.pattern, Some(change.after)).await?;
-        }
-        Ok(())
-    }
-
-    pub(super) async fn restore_schemas(&self, plan: &Plan<'_>) -> CommandResult {
-        for change in &plan.schemas {
-            self.set_schema(change.pattern, change.before).await?;
-        }
-        Ok(())
     }
 
     /// Narrower modes outlast an undo, since the history still has the values that they hide.
@@ -88,19 +73,8 @@ impl Writer<'_> {
         let patched = self.repeat(async || self.client.patch_metadata(key, &patch).await).await;
         patched.map(drop).map_err(|error| unset("mode", key, error))
     }
-
-    async fn set_schema(&self, pattern: &str, schema: Option<&RawValue>) -> CommandResult {
-        let writing = self.repeat(async || match schema {
-            Some(schema) => self.client.set_schema(pattern, schema).await.map(drop),
-            None => self.client.delete_schema(pattern).await,
-        });
-        match writing.await {
-            Err(error) if error.code() == Some(ErrorCode::RuleAbsent) => Ok(()),
-            result => result.map_err(|error| unset("schema", pattern, error)),
-        }
-    }
 }
 
-fn unset(setting: &str, key: &str, error: ClientError) -> Failure {
+pub(super) fn unset(setting: &str, key: &str, error: ClientError) -> Failure {
     Failure::for_key(&format!("cannot set the {setting} of {key}"), error)
 }

@@ -1,18 +1,18 @@
 //! Writes one stage with its settings, and undoes it.
 
-use kvs_client::{Delivery, Deployment, DeploymentRequest, DeploymentState};
+use kvs_client::DeploymentState;
+use kvs_client::full::{Delivery, Deployment, DeploymentKind, DeploymentRequest};
 
 use super::delivery::{self, Count};
-use super::exit;
 use super::interruption::Interruption;
-use super::plan::{ANNOUNCEMENT_MESSAGE, BARRIER_MESSAGE, Plan};
+use super::older_nodes::{self, Schemas};
+use super::plan::Plan;
 use super::progress::Event;
 use super::state::State;
-use super::writer::{Writer, new_id};
+use super::writer::{Writer, may_be_written, new_id};
 use crate::{CommandResult, Failure, output};
 
 impl Writer<'_> {
-    /// Completes `request` by the items of the plan, and writes it.
     pub(super) async fn write_stage(
         &self,
         plan: &Plan<'_>,
@@ -23,29 +23,26 @@ impl Writer<'_> {
         let previous = self.prepare(plan, interruption).await.map_err(|failure| {
             failure.map_reason(|reason| format!("{reason}; the values of {prefix} are unchanged"))
         })?;
-        let request = DeploymentRequest { previous, items: plan.items(), ..request };
-        let written = match self.set_schemas(plan).await {
-            Ok(()) => self.deploy(prefix, &request).await,
-            Err(failure) => Err(failure),
-        };
-        match &written {
-            Ok(deployment) => self.report(prefix, &Event::written(deployment)),
-            Err(failure) if matches!(failure.code(), exit::UNCONFIRMED | exit::UNKNOWN) => {}
-            Err(_) => self.restore_schemas(plan).await.unwrap_or_else(output::notice),
-        }
-        written
+        let request = DeploymentRequest { previous, ..request };
+        let written =
+            self.with_schemas((plan, Schemas::New), self.deploy(prefix, &request)).await?;
+        self.report(prefix, &Event::written(&written));
+        Ok(written)
     }
 
     /// Records a commit that changes nothing.
     pub(super) async fn record_commit(
         &self,
-        plan: &Plan<'_>,
+        (plan, kind): (&Plan<'_>, DeploymentKind),
         message: &str,
         commit: Option<&str>,
     ) -> CommandResult {
-        let deployment =
-            self.write_empty(plan, plan.state.current.as_ref(), message, commit).await?;
-        self.report(plan.prefix(), &Event::written(&deployment));
+        let request = DeploymentRequest {
+            message: message.to_owned(),
+            commit: commit.map(str::to_owned),
+            ..plan.request(new_id('d'), kind)
+        };
+        self.report(plan.prefix(), &Event::written(&self.write_empty(plan, &request).await?));
         Ok(())
     }
 
@@ -55,6 +52,7 @@ impl Writer<'_> {
         plan: &Plan<'_>,
         interruption: &Interruption,
     ) -> Result<Option<String>, Failure> {
+        use DeploymentKind::{Announcement, Barrier};
         // A question or the checks of earlier stages may have taken long, and conditions cover only the written keys.
         let reading = self.repeat(async || State::read(self.client, plan.stage).await);
         let now = interruption.unless(reading).await.map_err(Failure::new)??;
@@ -63,45 +61,38 @@ impl Writer<'_> {
                 "the prefix has changed since the plan was made; run the command again",
             ));
         }
-        let commit = now.current.as_ref().and_then(|current| current.commit.as_deref());
-        let narrows = plan.modes.iter().any(|change| change.narrowed().is_some());
-        let announcement = match plan.stopped_at(ANNOUNCEMENT_MESSAGE).cloned() {
-            None if narrows && now.nodes.len() > 1 => Some(
-                self.write_empty(plan, now.current.as_ref(), ANNOUNCEMENT_MESSAGE, commit).await?,
-            ),
-            earlier => earlier,
+        let after = |previous: Option<&Deployment>, kind, message: &str| DeploymentRequest {
+            previous: previous.map(|it| it.id.clone()),
+            commit: previous.and_then(|it| it.commit.clone()),
+            message: message.to_owned(),
+            ..plan.request(new_id('d'), kind)
         };
+        let mut narrowing = plan.unfinished_narrowing().cloned();
+        if plan.needs_barrier() && narrowing.as_ref().is_none_or(|it| it.kind() != Announcement) {
+            let request =
+                after(now.current.as_ref(), Announcement, DeploymentKind::ANNOUNCEMENT_MESSAGE);
+            narrowing = Some(self.write_empty(plan, &request).await?);
+        }
         self.protect(plan).await?;
+        let Some(mut last) = narrowing else { return Ok(now.current.map(|current| current.id)) };
         // A node that repairs its data may get a secret before the mode that hides it. Its receipt for a later deployment
         // proves that it has the mode.
-        let barrier = match &announcement {
-            Some(_) => {
-                Some(self.write_empty(plan, announcement.as_ref(), BARRIER_MESSAGE, commit).await?)
-            }
-            None => plan.stopped_at(BARRIER_MESSAGE).cloned(),
-        };
-        if let Some(barrier) = &barrier {
-            interruption.unless(self.await_barrier(barrier)).await.map_err(Failure::new)??;
+        if last.kind() == Announcement {
+            last = self
+                .write_empty(plan, &after(Some(&last), Barrier, DeploymentKind::BARRIER_MESSAGE))
+                .await?;
         }
-        Ok(barrier.or(now.current).map(|current| current.id))
+        interruption.unless(self.await_barrier(&last)).await.map_err(Failure::new)??;
+        Ok(Some(last.id))
     }
 
+    /// The request has no values, so these are unchanged whatever its outcome is.
     async fn write_empty(
         &self,
         plan: &Plan<'_>,
-        current: Option<&Deployment>,
-        message: &str,
-        commit: Option<&str>,
+        request: &DeploymentRequest,
     ) -> Result<Deployment, Failure> {
-        let request = DeploymentRequest {
-            id: new_id('d'),
-            previous: current.map(|current| current.id.clone()),
-            message: message.to_owned(),
-            commit: commit.map(str::to_owned),
-            ..DeploymentRequest::default()
-        };
-        // It has no values, so these are unchanged whatever its outcome is.
-        self.deploy(plan.prefix(), &request)
+        self.deploy(plan.prefix(), request)
             .await
             .map_err(|failure| Failure::new(failure.to_string()))
     }
@@ -123,44 +114,54 @@ impl Writer<'_> {
         )))
     }
 
-    /// Returns whether the stage is undone. If it is not, the reason is printed.
-    pub(super) async fn undo_stage(&self, plan: &Plan<'_>, deployment: &Deployment) -> bool {
+    /// Returns the undo. If there is none, the reason is printed.
+    pub(super) async fn undo_stage(
+        &self,
+        plan: &Plan<'_>,
+        deployment: &Deployment,
+    ) -> Option<Deployment> {
         let Deployment { prefix, id, .. } = deployment;
         let request = undo_request(deployment, Some(id.clone()));
-        // The earlier values may violate the new schemas.
-        let undone = match self.restore_schemas(plan).await {
-            Ok(()) => self.deploy(prefix, &request).await,
-            Err(failure) => Err(failure),
-        };
-        let failure = match undone {
+        let failure = match self
+            .with_schemas((plan, Schemas::Earlier), self.deploy(prefix, &request))
+            .await
+        {
             Ok(undo) => {
                 self.report(prefix, &Event::Undone { id, by: &undo.id });
                 self.note_kept_modes(plan);
-                return true;
+                note_kept_schemas(deployment, &undo);
+                return Some(
+                    older_nodes::with_intent(self.client, undo.clone()).await.unwrap_or(undo),
+                );
             }
             Err(failure) => failure,
         };
         output::notice(format_args!("cannot undo {id}, which may still be in use: {failure}"));
-        if !matches!(failure.code(), exit::UNCONFIRMED | exit::UNKNOWN) {
+        if !may_be_written(&failure) {
             self.report(prefix, &Event::NotUndone { id });
-            self.keep_failed(plan, deployment).await.unwrap_or_else(output::notice);
+            self.mark_failed(plan, id).await.unwrap_or_else(output::notice);
         }
-        false
+        None
     }
 
-    /// The values of the deployment stay, and so do the schemas that they belong to.
-    async fn keep_failed(
-        &self,
-        plan: &Plan<'_>,
-        Deployment { prefix, id, .. }: &Deployment,
-    ) -> CommandResult {
-        let now = self.client.delivery(prefix, Some(id), false).await?;
-        if now.deployment.is_some_and(|found| found.state == DeploymentState::Undone) {
-            return Ok(());
+    /// A stage that keeps the values of a failed rollout must not look healthy, even if its own check has passed.
+    async fn mark_failed(&self, plan: &Plan<'_>, id: &str) -> CommandResult {
+        let found = self.client.delivery(plan.prefix(), Some(id), false).await?.deployment;
+        if found.is_none_or(|found| found.state != DeploymentState::Undone) {
+            self.client.set_deployment_state(plan.prefix(), id, DeploymentState::Failed).await?;
+        } else if !plan.carries_schemas() {
+            // Someone else has undone only the values.
+            self.set_schemas(plan, Schemas::Earlier).await?;
         }
-        self.set_schemas(plan).await?;
-        self.client.set_deployment_state(prefix, id, DeploymentState::Failed).await?;
         Ok(())
+    }
+}
+
+pub(super) fn note_kept_schemas(undone: &Deployment, undo: &Deployment) {
+    for pattern in undone.schemas().iter().filter(|pattern| !undo.schemas().contains(pattern)) {
+        output::notice(format_args!(
+            "the schema of {pattern} was not undone: it has changed since, or you may not change it"
+        ));
     }
 }
 

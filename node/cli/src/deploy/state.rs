@@ -1,16 +1,17 @@
 //! What a node has at a prefix, and what the caller may do there.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::TryStreamExt as _;
+use kvs_client::full::{CheckResult, Deployment, DeploymentLimits};
 use kvs_client::{
-    Client, ClientError, Deployment, ErrorCode, NodeDelivery, PageOptions, TreeItem, TreeOptions,
+    Client, ClientError, ErrorCode, NodeDelivery, PageOptions, TreeItem, TreeOptions,
 };
 use kvs_config::Duration;
 use kvs_types::{Key, Mode, Right, ScopeSet};
 use serde_json::value::RawValue;
 
-use super::lookup;
+use super::older_nodes;
 use super::target::{Stage, name_below};
 
 pub(crate) type Values = BTreeMap<String, TreeItem>;
@@ -23,8 +24,10 @@ pub(super) struct State {
     pub(super) values: Values,
     /// Whether the values differ from those of the current deployment, or have none.
     pub(super) has_drifted: bool,
-    /// The deployment that has written the present values, if it has not passed its check.
-    pub(super) unchecked_origin: Option<Deployment>,
+    /// The keys that are known to differ from it.
+    pub(super) drifted_keys: BTreeSet<String>,
+    /// `None` for a node of release 0.3.
+    pub(super) accepts: Option<DeploymentLimits>,
     /// Whether the prefix has, or may have, keys that `values` lacks.
     pub(super) has_hidden: bool,
     /// The prefixes above and below it that have a current deployment.
@@ -65,19 +68,24 @@ impl State {
     pub(super) async fn read(client: &Client, stage: &Stage) -> Result<Self, ClientError> {
         let prefix = &stage.prefix;
         // This comes first. A deployment after it makes the node refuse ours, whatever the values show of it.
-        let delivery = client.delivery(prefix, None, true).await?;
+        let delivery = client.full().delivery(prefix, None, true).await?;
         let mut nested = managed_prefixes(client, prefix).await?;
         nested.retain(|other| other != prefix);
         let mut modes = BTreeMap::new();
         for key in stage.modes.keys() {
             modes.insert(key.clone(), mode(client, key).await?);
         }
-        let (current, values) = (delivery.deployment, values(client, prefix).await?);
+        let current = match delivery.deployment {
+            Some(current) => Some(older_nodes::with_intent(client, current).await?),
+            None => None,
+        };
+        let values = values(client, prefix).await?;
         Ok(Self {
             read_at: delivery.now,
             // Without a deployment, nothing would keep one of a wider prefix from deleting the values.
             has_drifted: delivery.drifted == Some(true) || current.is_none() && !values.is_empty(),
-            unchecked_origin: lookup::unchecked_origin(client, current.as_ref()).await?,
+            drifted_keys: delivery.drifted_keys.into_iter().collect(),
+            accepts: delivery.accepts,
             current,
             values,
             has_hidden: client.has_hidden(prefix).await? != Some(false),
@@ -92,7 +100,16 @@ impl State {
 
     /// The current deployment, if its check has not ended or has failed without an undo.
     pub(super) fn unchecked(&self) -> Option<&Deployment> {
-        self.current.as_ref().filter(|it| lookup::is_unchecked(it))
+        self.current.as_ref().filter(|it| CheckResult::of_state(it.state).is_open())
+    }
+
+    /// The id of the deployment that first wrote the present values.
+    pub(super) fn origin(&self) -> Option<&str> {
+        self.current.as_ref()?.origin()
+    }
+
+    pub(super) const fn records_intents(&self) -> bool {
+        self.accepts.is_some()
     }
 
     /// Whether the caller sees a value at or below the key.

@@ -1,12 +1,13 @@
 //! `kvs deployment status`.
 
-use kvs_client::{Delivery, Deployment, DeploymentState};
+use kvs_client::DeploymentState;
+use kvs_client::full::{Delivery, Deployment};
 use kvs_system::config::Environment;
 use kvs_system::text::escaped;
 
 use super::delivery::{self, Count, Share};
 use super::writer::Writer;
-use super::{exit, lookup, records};
+use super::{exit, older_nodes, records};
 use crate::output::{self, Table};
 use crate::{CommandResult, Failure};
 
@@ -20,7 +21,7 @@ pub(super) async fn run(
         delivery::wait(client, (prefix, id), options.timeout, |found| share.is_reached(found))
             .await?;
     }
-    let found = client.delivery(prefix, Some(id), true).await?;
+    let found = client.full().delivery(prefix, Some(id), true).await?;
     let deployment = found.deployment.as_ref().unwrap_or(deployment);
     output::even_if_closed(if writer.remote.json {
         output::json(&found)
@@ -53,13 +54,13 @@ pub(super) async fn run(
 }
 
 async fn expect_checked(writer: Writer<'_>, deployment: &Deployment) -> CommandResult {
-    let Some(origin) = lookup::unchecked_origin(writer.client, Some(deployment)).await? else {
+    let deployment = older_nodes::with_intent(writer.client, deployment.clone()).await?;
+    let Some(origin) = deployment.origin().filter(|_| deployment.is_unchecked()) else {
         return Ok(());
     };
     let reason = format!(
-        "the values of {} have not passed their check; unless their job still runs, repeat it, or choose a rollback from: {}",
-        origin.id,
-        writer.command("list", &origin.prefix)
+        "the values of {origin} have not passed their check; unless their job still runs, repeat it, or choose a rollback from: {}",
+        writer.command("list", &deployment.prefix)
     );
     Err(Failure::with_code(reason, exit::UNCONFIRMED))
 }

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use kvs_client::{Client, ClientError, Deployment, DeploymentRequest, ErrorClass, ErrorCode};
+use kvs_client::full::{Deployment, DeploymentRequest};
+use kvs_client::{Client, ClientError, ErrorClass, ErrorCode};
 use tokio::time::{Instant, sleep};
 
 use super::delivery::{self, Count, Share, WaitOptions, is_passing};
@@ -30,7 +31,7 @@ pub(super) fn new_id(kind: char) -> String {
 }
 
 impl Writer<'_> {
-    /// Nothing was written if this fails, unless the exit code is `UNCONFIRMED` or `UNKNOWN`.
+    /// Nothing was written if this fails, unless [`may_be_written`] holds.
     pub(super) async fn deploy(
         &self,
         prefix: &str,
@@ -38,7 +39,7 @@ impl Writer<'_> {
     ) -> Result<Deployment, Failure> {
         let (id, mut may_be_written) = (&request.id, false);
         let sending = self.repeat(async || {
-            let result = self.client.deploy(prefix, request).await;
+            let result = self.client.full().deploy(prefix, request).await;
             may_be_written |= result.as_ref().is_err_and(may_be_executed);
             result
         });
@@ -54,7 +55,7 @@ impl Writer<'_> {
             Err(error) if may_be_written => error,
             Err(error) => return Err(refused(prefix, error)),
         };
-        match self.client.deployment(prefix, Some(id)).await {
+        match self.client.full().deployment(prefix, Some(id)).await {
             Ok(found) => Ok(found.deployment),
             // Without a refusal, the first request may still be on its way.
             Err(absent)
@@ -130,6 +131,11 @@ impl Writer<'_> {
     pub(super) fn command(&self, action: &str, prefix: &str) -> String {
         format!("kvs deployment {action} {}{}", shell_word(prefix), self.remote.to_options())
     }
+}
+
+/// Whether a deployment may have been written despite this failure.
+pub(super) const fn may_be_written(failure: &Failure) -> bool {
+    matches!(failure.code(), exit::UNCONFIRMED | exit::UNKNOWN)
 }
 
 fn may_be_executed(error: &ClientError) -> bool {

@@ -42,6 +42,13 @@ impl ContentHash {
         Ok(())
     }
 
+    /// This hash after the changes that have made `after` of `before`. All three must be comparable.
+    #[must_use]
+    pub const fn with_changes(self, before: Self, after: Self) -> Self {
+        let changes = after.sum.as_u128().wrapping_sub(before.sum.as_u128());
+        Self { sum: Uuid::from_u128(self.sum.as_u128().wrapping_add(changes)), ..self }
+    }
+
     fn term(&self, key: &Key, body: &Body) -> Result<u128, StoreError> {
         let Body::Value(value) = body else { return Ok(0) };
         let bytes = value.bytes().map_err(|error| StoreError::Damaged(error.to_string()))?;

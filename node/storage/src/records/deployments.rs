@@ -5,27 +5,35 @@
 //! | `current/{prefix}` | [`Current`] | by each deployment, on the condition that it is unchanged |
 //! | `list/{prefix}/{id}` | [`Entry`] | with the deployment, and when its state changes |
 //! | `changes/{prefix}/{id}` | a list of [`ChangedKey`] | with the deployment |
+//! | `intents/{prefix}/{id}` | [`StoredIntent`] | with the deployment |
+//! | `schemas/{prefix}/{id}` | a list of [`ReplacedSchema`] | with a deployment that changes schemas |
+//! | `checks/{prefix}/{id}` | [`CheckResult`] | once it is undone, since its state then no longer shows the result |
 //! | `receipts/{prefix}/{node}` | [`DeploymentReceipt`] | by that node |
 //!
-//! A prefix may be too long for a key, so its hash stands for it.
+//! A prefix may be too long for a key, so its hash stands for it. An entry cannot gain fields, because nodes of release
+//! 0.3 drop them when they change its state.
+
+mod intent;
 
 use std::collections::BTreeMap;
 
+use kvs_client::full::CheckResult;
 use kvs_client::{ChangeAction, DeploymentState};
 use kvs_core::{
     Key, KeyError, Kind, NodeId, Prefix, RecordId, Timestamp, UnixMillis, UserId, Version,
     VersionId, rules,
 };
 use kvs_edge::delivery::Confirmed;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+pub use self::intent::{Basis, ReplacedSchema, StoredIntent};
 use super::{ContentHash, View, versions_in};
 use crate::store::StoreError;
 
 pub const CURRENT_FOLDER: &str = "_system/deployments/current";
 pub const RECEIPTS_FOLDER: &str = "_system/deployments/receipts";
-const LIST_FOLDER: &str = "_system/deployments/list";
-const CHANGES_FOLDER: &str = "_system/deployments/changes";
+const FOLDER: &str = "_system/deployments";
 
 /// Which deployment a prefix has.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,6 +77,9 @@ pub struct StoredEntry {
     /// No write of the deployment is later.
     pub at: UnixMillis,
     pub version: VersionId,
+    pub intent: StoredIntent,
+    /// The result for the values that it leaves, which may be that of its origin.
+    pub check: CheckResult,
 }
 
 /// What a deployment has done to a key. The values are in the history of that key.
@@ -107,11 +118,38 @@ impl DeploymentRecords {
     }
 
     pub fn entry(&self, id: &str) -> Result<RecordId, StoreError> {
-        record(&format!("{LIST_FOLDER}/{}/{id}", self.0))
+        self.part("list", id)
     }
 
     pub fn changes(&self, id: &str) -> Result<RecordId, StoreError> {
-        record(&format!("{CHANGES_FOLDER}/{}/{id}", self.0))
+        self.part("changes", id)
+    }
+
+    pub fn intent(&self, id: &str) -> Result<RecordId, StoreError> {
+        self.part("intents", id)
+    }
+
+    pub fn schemas(&self, id: &str) -> Result<RecordId, StoreError> {
+        self.part("schemas", id)
+    }
+
+    pub fn check(&self, id: &str) -> Result<RecordId, StoreError> {
+        self.part("checks", id)
+    }
+
+    /// All records that a deployment can have.
+    pub fn all(&self, id: &str) -> Result<[RecordId; 5], StoreError> {
+        Ok([
+            self.entry(id)?,
+            self.changes(id)?,
+            self.intent(id)?,
+            self.schemas(id)?,
+            self.check(id)?,
+        ])
+    }
+
+    fn part(&self, folder: &str, id: &str) -> Result<RecordId, StoreError> {
+        record(&format!("{FOLDER}/{folder}/{}/{id}", self.0))
     }
 
     pub fn receipt(&self, node: NodeId) -> Result<RecordId, StoreError> {
@@ -119,7 +157,7 @@ impl DeploymentRecords {
     }
 
     fn list(&self) -> Result<Prefix, StoreError> {
-        Ok(Prefix::Under(record(&format!("{LIST_FOLDER}/{}", self.0))?.key))
+        Ok(Prefix::Under(record(&format!("{FOLDER}/list/{}", self.0))?.key))
     }
 }
 
@@ -129,12 +167,6 @@ fn record(path: &str) -> Result<RecordId, StoreError> {
 }
 
 impl StoredEntry {
-    fn parse(version: &Version) -> Option<Self> {
-        let entry: Entry = rules::parse(version)?;
-        let (node, at) = entry.written.unwrap_or((version.origin.node, version.timestamp.millis()));
-        Some(Self { entry, node, at, version: version.uuid })
-    }
-
     /// The value of the next version of the record.
     pub fn with_state(&self, state: DeploymentState) -> Entry {
         Entry { state, written: Some((self.node, self.at)), ..self.entry.clone() }
@@ -144,20 +176,18 @@ impl StoredEntry {
 /// None of these checks permissions.
 impl View<'_> {
     pub fn deployment(&self, prefix: &Key, id: &str) -> Result<Option<StoredEntry>, StoreError> {
-        let Some((_, version)) = self.row(&DeploymentRecords::of(prefix).entry(id)?)? else {
-            return Ok(None);
-        };
-        self.note(&version.head());
-        Ok(StoredEntry::parse(&version))
+        let names = DeploymentRecords::of(prefix);
+        self.row(&names.entry(id)?)?
+            .map_or(Ok(None), |(_, version)| self.stored_entry(&names, &version))
     }
 
     /// All deployments of a prefix, newest first.
     pub fn deployments(&self, prefix: &Key) -> Result<Vec<StoredEntry>, StoreError> {
-        let range = DeploymentRecords::of(prefix).list()?.range(Kind::Value);
+        let names = DeploymentRecords::of(prefix);
+        let range = names.list()?.range(Kind::Value);
         let mut entries = Vec::new();
         for (_, version) in versions_in(self.read, range)? {
-            self.note(&version.head());
-            entries.extend(StoredEntry::parse(&version));
+            entries.extend(self.stored_entry(&names, &version)?);
         }
         entries.sort_by(|one, other| (other.at, &other.entry.id).cmp(&(one.at, &one.entry.id)));
         Ok(entries)
@@ -169,7 +199,32 @@ impl View<'_> {
         prefix: &Key,
         id: &str,
     ) -> Result<Option<Vec<ChangedKey>>, StoreError> {
-        let row = self.row(&DeploymentRecords::of(prefix).changes(id)?)?;
-        Ok(row.and_then(|(_, version)| rules::parse(&version)))
+        self.parsed(&DeploymentRecords::of(prefix).changes(id)?)
+    }
+
+    /// `None` if the deployment has changed none, or the record has yet to arrive.
+    pub fn replaced_schemas(
+        &self,
+        prefix: &Key,
+        id: &str,
+    ) -> Result<Option<Vec<ReplacedSchema>>, StoreError> {
+        self.parsed(&DeploymentRecords::of(prefix).schemas(id)?)
+    }
+
+    fn stored_entry(
+        &self,
+        names: &DeploymentRecords,
+        version: &Version,
+    ) -> Result<Option<StoredEntry>, StoreError> {
+        self.note(&version.head());
+        let Some(entry) = rules::parse::<Entry>(version) else { return Ok(None) };
+        let (node, at) = entry.written.unwrap_or((version.origin.node, version.timestamp.millis()));
+        let intent = self.intent_of(names, &entry)?;
+        let check = self.check_of(names, &entry, &intent)?;
+        Ok(Some(StoredEntry { entry, node, at, version: version.uuid, intent, check }))
+    }
+
+    fn parsed<T: DeserializeOwned>(&self, record: &RecordId) -> Result<Option<T>, StoreError> {
+        Ok(self.row(record)?.and_then(|(_, version)| rules::parse(&version)))
     }
 }

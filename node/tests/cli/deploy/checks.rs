@@ -9,7 +9,7 @@ use super::{STAGES, Shop, prints};
 use crate::support::{KVS, signal, wait};
 
 impl Shop {
-    fn check(&self, script: &str, options: &str) -> Assert {
+    pub(super) fn check(&self, script: &str, options: &str) -> Assert {
         self.command(&format!("apply config --yes {options}"))
             .args(["--check", script])
             .env("PROGRAM", KVS)
@@ -41,7 +41,7 @@ impl Shop {
         pid
     }
 
-    fn carts(&self) -> [String; 2] {
+    pub(super) fn carts(&self) -> [String; 2] {
         ["shop/canary/cart", "shop/main/cart"].map(|key| self.get(key))
     }
 }
@@ -233,8 +233,9 @@ fn an_undo_that_returns_to_unchecked_values_says_so_and_they_are_checked_again()
     for _retry in 0..3 {
         prints(&shop.check("false", "--under shop").code(7), [&unchecked]);
     }
+    prints(&shop.kvs("deployment status shop").code(1), ["written directly"]);
+    shop.run("put shop/tax 190");
     prints(&shop.kvs("deployment status shop").code(5), ["have not passed their check"]);
-    shop.write([("tax", "191")]);
     prints(&shop.check("false", "--under shop").code(1), ["had these values already"]);
     shop.check("true", "--under shop").success();
     shop.run("deployment status shop");

@@ -3,7 +3,7 @@
 use super::{Shop, prints};
 
 impl Shop {
-    fn git(&self, line: &str) -> String {
+    pub(super) fn git(&self, line: &str) -> String {
         let mut git = std::process::Command::new("git");
         git.args(["-c", "user.name=Ann", "-c", "user.email=ann@example.org"])
             .args(line.split_whitespace());
@@ -222,4 +222,28 @@ fn a_plain_folder_needs_no_working_git() {
     let shop = Shop::applied();
     std::os::unix::fs::symlink("/bin/false", shop.machine.path("git")).unwrap();
     shop.command("plan config --under shop").env("PATH", shop.machine.path("")).assert().success();
+}
+
+#[test]
+fn a_revert_is_also_recorded_from_a_plan_file_and_during_a_check() {
+    let reverted = |shop: &Shop, apply: &dyn Fn()| {
+        let [bad, revert] = ["2", "1"].map(|tax| shop.commit(tax));
+        apply();
+        shop.git(&format!("checkout {bad}"));
+        prints(&shop.apply("").code(1), [&revert[..7], "which is newer"]);
+    };
+    let shop = repository();
+    shop.commit("1");
+    shop.apply("").success();
+    reverted(&shop, &|| {
+        shop.plan("--out revert.plan").success();
+        shop.run("apply revert.plan --yes");
+    });
+
+    let shop = repository();
+    let first = shop.commit("1");
+    reverted(&shop, &|| {
+        let later_job = r#""$PROGRAM" apply config --under shop --yes"#;
+        shop.check(later_job, &format!("--under shop --commit {first}")).success();
+    });
 }

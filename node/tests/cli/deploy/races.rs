@@ -13,7 +13,10 @@ const WRITE: &str = "POST /kv/shop/_deployments HTTP";
 
 /// Starts a proxy for the node, and returns its address. It shows each part of a request to `loses_response` before it
 /// forwards that.
-fn proxy(shop: &Shop, loses_response: impl Fn(&str) -> bool + Send + Sync + 'static) -> String {
+pub(super) fn proxy(
+    shop: &Shop,
+    loses_response: impl Fn(&str) -> bool + Send + Sync + 'static,
+) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let (address, node) = (listener.local_addr().unwrap(), shop.url.replace("http://", ""));
     let loses_response = Arc::new(loses_response);

@@ -154,3 +154,41 @@ fn a_deployment_says_that_it_has_changes_which_are_not_shown() {
     shop.admin("chmod cdwr-------- shop/tax");
     prints(&shop.kvs(&show).success(), ["cart", "some changes are not shown"]);
 }
+
+#[test]
+fn a_token_that_may_only_read_finds_what_the_settings_of_the_node_refuse() {
+    let machine = Machine::new();
+    let url = start(
+        &machine,
+        "node1",
+        "revision_history_enabled: false\nlimits: {value_size: 1KiB, json_depth: 4, batch_items: 2}\n",
+    );
+    let shop = Shop { machine, url };
+    shop.write([
+        ("large", &"x".repeat(1_025)),
+        ("deep", "[[[[[1]]]]]"),
+        ("third", "1"),
+        ("kvs-apply.yaml", "retention: 1d"),
+    ]);
+    let refused = shop.plan(&shop.user("reader", "read:shop")).code(1);
+    prints(
+        &refused,
+        ["file config/large:", "file config/deep:", "limits.batch_items", "keeps no history"],
+    );
+}
+
+#[test]
+fn an_undo_changes_no_schema_that_its_caller_may_not_change() {
+    let shop = Shop::with_accounts();
+    let ci = shop.user("ci", OWN_PREFIX);
+    shop.apply(&ci).success();
+    shop.write([
+        ("cart", "2"),
+        ("kvs-apply.yaml", "schemas: {cart: small.json}"),
+        ("small.json", r#"{"maximum": 5}"#),
+    ]);
+    shop.apply("--local node1").success();
+    prints(&shop.kvs(&format!("deployment undo shop --yes {ci}")).success(), ["was not undone"]);
+    assert_eq!(shop.admin("get shop/cart"), "1\n");
+    shop.kvs(&format!("put shop/cart 6 {ci}")).code(1);
+}

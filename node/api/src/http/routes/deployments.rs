@@ -1,10 +1,8 @@
 //! `/kv/{prefix}/_deployments`, `_deployment` and `_delivery`.
 
 use http::StatusCode;
-use kvs_client::{
-    Delivery, Deployment, DeploymentDetails, DeploymentPatch, DeploymentPreview, DeploymentRequest,
-    Page, RefusedChange,
-};
+use kvs_client::full::{Delivery, Deployment, DeploymentDetails, DeploymentRequest};
+use kvs_client::{DeploymentPatch, DeploymentPreview, Page, RefusedChange};
 use kvs_core::Prefix;
 use kvs_storage::records::Cursor as _;
 use utoipa::openapi::schema::{AdditionalProperties, ObjectBuilder};
@@ -29,7 +27,7 @@ pub(crate) async fn deploy(mut call: Call, prefix: Prefix) -> HandlerResult {
     let (fields, items) = offload_if_large(call.body.len(), parse).await??;
     let request = Request::new(&call, prefix, (fields, &items), &call.body)?;
     if is_dry_run {
-        let (changes, refused) = request.preview(&call, items).await?;
+        let (changes, refused) = request.preview(&call, items, acks).await?;
         let refusals = refused.into_iter().map(|(key, error)| RefusedChange {
             key: key.to_string(),
             problem: Problem::from(error).view(None),

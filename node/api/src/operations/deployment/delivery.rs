@@ -2,13 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use kvs_client::{Delivery, NodeDelivery};
-use kvs_core::{NodeId, Prefix, Right};
+use kvs_client::NodeDelivery;
+use kvs_client::full::{Delivery, DeploymentKind, DeploymentLimits};
+use kvs_core::{Key, NodeId, Prefix, Right, UnixMillis};
 use kvs_runtime::database::deployments::DeployedPrefix;
+use kvs_storage::records::View;
 use kvs_storage::records::deployments::StoredEntry;
 
-use super::{checked_prefix, describe, edges, find, read};
-use crate::operations::{Context, Error};
+use super::{checked_prefix, describe, edges, find, read, revert};
+use crate::operations::{Context, Error, history};
 
 /// The delivery of a deployment, by default of the current one. `verifies` also compares the keys with the current one.
 pub(crate) async fn status(
@@ -22,19 +24,17 @@ pub(crate) async fn status(
     let own = context.node.receipt(prefix.as_str(), &deployed);
     deployed.receipts.insert(context.database().identity().node, own);
     let (of_prefix, current) = (prefix.clone(), deployed.current_id().map(str::to_owned));
-    let (is_visible, asked, list, drifted) = read(context, move |view| {
+    let oldest = context.database().oldest_revision();
+    let (is_visible, asked, list, drift) = read(context, move |view| {
         let is_visible = view.may_read_metadata(&of_prefix)?;
         let list = if is_visible { view.deployments(&of_prefix)? } else { Vec::new() };
         let current = list.iter().find(|stored| Some(&stored.entry.id) == current.as_ref());
         let asked = id.map(|id| find(view, &of_prefix, &id)).transpose()?.or(current.cloned());
-        let differs = |expected: &StoredEntry| {
-            let found = view.content(&of_prefix, expected.entry.content)?;
-            Ok::<_, Error>(
-                found.hash != expected.entry.content || found.last_expiring > Some(expected.at),
-            )
-        };
-        let drifted = current.filter(|_| verifies).map(differs).transpose()?;
-        Ok((is_visible, asked, list, drifted))
+        let drift = current
+            .filter(|_| verifies)
+            .map(|current| drift(view, &of_prefix, current, oldest))
+            .transpose()?;
+        Ok((is_visible, asked, list, drift))
     })
     .await?;
     if !is_visible {
@@ -52,16 +52,54 @@ pub(crate) async fn status(
     Ok(Delivery {
         deployment: asked.map(|asked| describe(context, &prefix, asked)),
         current: deployed.current_id().map(str::to_owned),
-        drifted,
+        drifted: drift.as_ref().map(Option::is_some),
+        drifted_keys: drift.flatten().unwrap_or_default(),
         nodes,
         edges,
         now: context.database().now().0,
+        accepts: Some(limits(context)),
     })
+}
+
+/// If the prefix does not have what its current deployment was meant to leave, the keys that are known to differ.
+fn drift(
+    view: &View<'_>,
+    prefix: &Key,
+    current: &StoredEntry,
+    oldest: UnixMillis,
+) -> Result<Option<Vec<String>>, Error> {
+    let found = view.content(prefix, current.intent.content)?;
+    if found.hash == current.intent.content && found.last_expiring <= Some(current.at) {
+        return Ok(None);
+    }
+    // An undo can have brought direct writes back.
+    let origin =
+        current.intent.origin.as_ref().filter(|_| current.entry.content != current.intent.content);
+    let origin = origin.map(|id| view.deployment(prefix, id)).transpose()?.flatten();
+    Ok(Some(revert::differing_keys(view, prefix, origin.as_ref().unwrap_or(current), oldest)?))
+}
+
+fn limits(context: &Context) -> DeploymentLimits {
+    let limits = &context.database().settings().limits;
+    DeploymentLimits {
+        value_size: limits.value_size.as_len(),
+        json_depth: limits.json_depth,
+        batch_items: limits.batch_items,
+        history: history::check_enabled(context).is_ok(),
+    }
 }
 
 /// The ids of a deployment and of those that were made on top of it. `list` is sorted newest first.
 fn with_successors(deployment: &StoredEntry, list: &[StoredEntry]) -> BTreeSet<String> {
     let mut ids = BTreeSet::from([deployment.entry.id.clone()]);
+    // No node confirms the record of a commit, since it never becomes current.
+    ids.extend(
+        deployment
+            .entry
+            .previous
+            .clone()
+            .filter(|_| deployment.intent.kind == DeploymentKind::Commit),
+    );
     for later in list.iter().rev().map(|stored| &stored.entry) {
         if later.previous.as_ref().is_some_and(|previous| ids.contains(previous)) {
             ids.insert(later.id.clone());

@@ -1,34 +1,28 @@
 //! Checks a deployment, and writes it with its records.
 
-use std::time::Duration;
-
-use kvs_client::{ChangeAction, Deployment, DeploymentChange, DeploymentRequest, DeploymentState};
-use kvs_core::{Command, Condition, Format, Key, Prefix, Right, Timestamp, UnixMillis};
+use kvs_client::DeploymentChange;
+use kvs_client::full::{Deployment, DeploymentKind, DeploymentRequest, LastStage};
+use kvs_core::{Format, Key, Prefix, Right, Timestamp, UnixMillis};
 use kvs_runtime::database::deployments::DeployedPrefix;
 use kvs_storage::local;
-use kvs_storage::records::deployments::{Current, DeploymentRecords, Entry, StoredEntry};
-use kvs_storage::writer::Write;
 
-use super::plan::{Plan, Restore, Source, Step};
-use super::{Room, check_id, check_may_manage, checked_prefix, describe, find, read, write_record};
+use super::plan::{Known, Plan, Source, Step};
+use super::records::Prepared;
+use super::schemas::SchemaChanges;
+use super::{Room, check_id, check_may_manage, checked_prefix, describe, find, read};
 use crate::operations::acks::{AckParameters, Acks};
-use crate::operations::values::new_version_id;
 use crate::operations::write::{self, Atomic, key_of};
 use crate::operations::{Context, Error, history};
 
 const MAX_MESSAGE_BYTES: usize = 1_000;
 const MAX_COMMIT_BYTES: usize = 100;
-/// A prefix lists at least so many deployments, and all within this time or its retention period.
-const LISTED: usize = 100;
-const LISTED_FOR: Duration = Duration::from_hours(30 * 24);
-/// The most deployments that a new one removes from the list.
-const REMOVED_AT_ONCE: usize = 10;
 
 /// A well-formed request of a caller with the scopes for its prefix.
 pub(crate) struct Request {
-    prefix: Key,
-    fields: DeploymentRequest,
-    hash: String,
+    pub(super) prefix: Key,
+    pub(super) fields: DeploymentRequest,
+    pub(super) kind: DeploymentKind,
+    pub(super) hash: String,
 }
 
 /// The result of a deployment.
@@ -50,7 +44,8 @@ impl Request {
         if context.database().writer().format() < Format::Four {
             return Err(Error::NeedsUpgrade("deployments"));
         }
-        check_fields(&fields, !items.intents().is_empty())?;
+        check_fields(&fields)?;
+        let kind = kind_of(&fields, !items.intents().is_empty())?;
         let whole = Prefix::Under(prefix.clone());
         let is_outside = |key: &Key| *key != prefix && !whole.covers(key);
         let mut keys = items.intents().iter().map(key_of).enumerate();
@@ -58,7 +53,7 @@ impl Request {
             let outside = Error::Content(format!("the key is not at or below {prefix}"));
             return Err(outside.of_item(index, key.as_str()));
         }
-        Ok(Self { prefix, fields, hash: blake3::hash(body).to_hex().to_string() })
+        Ok(Self { prefix, fields, kind, hash: blake3::hash(body).to_hex().to_string() })
     }
 
     /// Returns the changes, and why some of them would be refused.
@@ -66,10 +61,13 @@ impl Request {
         &self,
         context: &Context,
         items: Atomic,
+        acks: AckParameters,
     ) -> Result<(Vec<DeploymentChange>, Vec<(Key, Error)>), Error> {
-        let Prepared { plan, .. } = self.prepare(context, items).await?;
+        let Prepared { plan, schemas, .. } = self.prepare(context, items).await?;
+        plan.check_replaced_size()?;
+        Acks::check(context, acks, plan.intents.iter().map(key_of)).await?;
         let atomic = Atomic::new(plan.intents)?;
-        let refusals = write::dry_run(context, atomic.intents()).await?;
+        let refusals = write::dry_run(context, atomic.intents(), &schemas.new).await?;
         let shows_values = self.fields.undo.is_some() || self.fields.restore.is_some();
         let mut room = if shows_values { Room::of(context) } else { Room(0) };
         let (mut changes, mut refused) = (Vec::new(), Vec::new());
@@ -139,8 +137,12 @@ impl Request {
             context.count_items(0, intents.len() - 1)?;
         }
         let acks = Acks::check(context, acks, intents.iter().map(key_of)).await?;
-        let records = self.records(context, &prepared)?;
-        match Atomic::new(prepared.plan.intents)?.commit(context, &records).await {
+        let records = prepared.records(context)?;
+        if !prepared.schemas.new.is_empty() {
+            context.session.note_rules();
+        }
+        let atomic = Atomic::new(prepared.plan.intents)?.with_schemas(prepared.schemas.new);
+        match atomic.commit(context, &records).await {
             Err(Error::Precondition(_)) => {
                 let deployed = context.database().deployments().of(&self.prefix);
                 return Err(self.check_turn(&deployed).err().unwrap_or(Error::Contended));
@@ -154,35 +156,34 @@ impl Request {
         Ok(acks)
     }
 
-    async fn prepare(&self, context: &Context, items: Atomic) -> Result<Prepared, Error> {
+    async fn prepare(&self, context: &Context, items: Atomic) -> Result<Prepared<'_>, Error> {
         let whole = Prefix::Under(self.prefix.clone());
         // At an edge, the prefix may still lack keys that the hub has.
         context.node.check_returned(|awaited| whole.overlaps(awaited))?;
         let deployed = context.database().deployments().of(&self.prefix);
         self.check_turn(&deployed)?;
         check_not_nested(context, &whole)?;
-        let source = self.source(context, &deployed, items).await?;
-        let restored = match &source {
-            Source::Restore(restore) => Some(restore.target.entry.clone()),
-            Source::Items(_) | Source::Undo(..) => None,
-        };
-        let prefix = self.prefix.clone();
+        let source = self.source(context, items).await?;
+        let (prefix, current, present) =
+            (self.prefix.clone(), deployed.current.clone(), context.node.present());
         let (plan, list, retention) = read(context, move |view| {
             let list = view.deployments(&prefix)?;
-            let like = list.first().map(|newest| newest.entry.content).unwrap_or_default();
             let retention = local::retentions(view.read)?.period(prefix.as_str());
-            Ok((Plan::new(view, &prefix, source, like)?, list, retention))
+            Ok((
+                Plan::new(view, &prefix, source, &Known { list: &list, current, present })?,
+                list,
+                retention,
+            ))
         })
         .await?;
         if plan.intents.is_empty() {
             check_may_manage(context, &self.prefix).await?;
         }
-        let commit = self.commit_of(restored.as_ref(), &plan, &list);
-        let oldest =
-            context.database().safe_time().before(retention.unwrap_or_default().max(LISTED_FOR));
-        let outdated = list.into_iter().skip(LISTED).rev().take_while(|stored| stored.at < oldest);
-        let outdated = outdated.take(REMOVED_AT_ONCE).map(|stored| stored.entry.id).collect();
-        Ok(Prepared { deployed, plan, commit, outdated })
+        let schemas = match &plan.undone {
+            Some(undone) => SchemaChanges::undoing(context, &self.prefix, undone).await?,
+            None => SchemaChanges::setting(context, &self.prefix, &self.fields.schemas).await?,
+        };
+        Ok(Prepared { request: self, deployed, plan, schemas, list, retention })
     }
 
     fn check_turn(&self, deployed: &DeployedPrefix) -> Result<(), Error> {
@@ -193,117 +194,22 @@ impl Request {
         Err(Error::Overtaken(current.map(str::to_owned)))
     }
 
-    async fn source(
-        &self,
-        context: &Context,
-        deployed: &DeployedPrefix,
-        items: Atomic,
-    ) -> Result<Source, Error> {
+    async fn source(&self, context: &Context, items: Atomic) -> Result<Source, Error> {
         if let Some(id) = self.fields.undo.clone() {
             return Ok(Source::Undo(id, context.database().oldest_revision()));
         }
         let Some(id) = self.fields.restore.clone() else {
-            return Ok(Source::Items(items.into_intents()));
+            let is_whole = self.fields.kind == Some(DeploymentKind::Apply);
+            return Ok(Source::Items { intents: items.into_intents(), is_whole });
         };
         let prefix = self.prefix.clone();
         let target = read(context, move |view| find(view, &prefix, &id)).await?;
         let moment = history::moment(context, target.at, true)?;
-        let current = deployed.current.as_ref().map(|it| it.writes.clone()).unwrap_or_default();
-        let present = context.node.present();
-        Ok(Source::Restore(Box::new(Restore { target, moment, present, current })))
-    }
-
-    /// The commit of the content that the prefix has afterwards.
-    fn commit_of(
-        &self,
-        restored: Option<&Entry>,
-        plan: &Plan,
-        list: &[StoredEntry],
-    ) -> Option<String> {
-        let listed = |id: Option<&String>| {
-            list.iter().map(|stored| &stored.entry).find(|entry| Some(&entry.id) == id)
-        };
-        let current = self.fields.previous.as_ref();
-        let source = match plan.undone.as_ref().map(|undone| &undone.entry) {
-            Some(undone) if Some(&undone.id) == current => listed(undone.previous.as_ref()),
-            Some(_) => listed(current),
-            None => restored,
-        };
-        self.fields.commit.clone().or_else(|| source?.commit.clone())
-    }
-
-    /// The entry is last, so that its timestamp is that of the last write.
-    fn records(&self, context: &Context, prepared: &Prepared) -> Result<Vec<Write>, Error> {
-        let Prepared { deployed, plan, outdated, .. } = prepared;
-        let (names, id) = (DeploymentRecords::of(&self.prefix), &self.fields.id);
-        let mut writes = Vec::new();
-        for id in outdated.iter().filter(|id| self.fields.undo.as_ref() != Some(id)) {
-            let delete = |record| Write { record, command: Command::delete(new_version_id()) };
-            writes.extend([names.entry(id)?, names.changes(id)?].map(delete));
-        }
-        if let Some(undone) = &plan.undone {
-            let (record, entry) =
-                (names.entry(&undone.entry.id)?, undone.with_state(DeploymentState::Undone));
-            writes.push(write_record(context, record, &entry, Condition::Always)?);
-        }
-        let horizon = context.database().purge_horizon();
-        let mut builds_on = plan.content.last_writes.clone();
-        builds_on.retain(|_, last| *last > horizon);
-        let current = Current { prefix: self.prefix.to_string(), id: Some(id.clone()), builds_on };
-        let unchanged = deployed.record.map_or(Condition::Absent, |id| Condition::Is(vec![id]));
-        let changes: Vec<_> = plan.steps.iter().map(|step| &step.change).collect();
-        writes.extend([
-            write_record(context, names.changes(id)?, &changes, Condition::Always)?,
-            write_record(context, names.current()?, &current, unchanged)?,
-            write_record(
-                context,
-                names.entry(id)?,
-                &self.entry(context, prepared),
-                Condition::Absent,
-            )?,
-        ]);
-        Ok(writes)
-    }
-
-    fn entry(&self, context: &Context, Prepared { plan, commit, .. }: &Prepared) -> Entry {
-        let count =
-            |action| plan.steps.iter().filter(|step| step.change.action == action).count() as u64;
-        let fields = self.fields.clone();
-        Entry {
-            id: fields.id,
-            request_hash: self.hash.clone(),
-            written: None,
-            author: context.caller.user(),
-            author_name: context.caller.authenticated().map(|user| user.name.to_string()),
-            message: fields.message,
-            commit: commit.clone(),
-            rollout: fields.rollout,
-            state: if fields.checking {
-                DeploymentState::Checking
-            } else {
-                DeploymentState::Applied
-            },
-            previous: fields.previous,
-            undoes: fields.undo,
-            restores: fields.restore,
-            content: plan.content.hash,
-            created: count(ChangeAction::Create),
-            changed: count(ChangeAction::Change),
-            deleted: count(ChangeAction::Delete),
-        }
+        Ok(Source::Restore(Box::new(target), moment))
     }
 }
 
-/// A deployment that only lacks the checks of its single writes.
-struct Prepared {
-    deployed: DeployedPrefix,
-    plan: Plan,
-    commit: Option<String>,
-    /// The deployments that leave the list.
-    outdated: Vec<String>,
-}
-
-fn check_fields(fields: &DeploymentRequest, has_items: bool) -> Result<(), Error> {
+fn check_fields(fields: &DeploymentRequest) -> Result<(), Error> {
     check_id("id", &fields.id)?;
     fields.rollout.iter().try_for_each(|id| check_id("rollout", id))?;
     if fields.message.len() > MAX_MESSAGE_BYTES {
@@ -312,11 +218,34 @@ fn check_fields(fields: &DeploymentRequest, has_items: bool) -> Result<(), Error
     if fields.commit.as_ref().is_some_and(|commit| commit.len() > MAX_COMMIT_BYTES) {
         return Err(Error::TooLarge { what: "commit", limit: MAX_COMMIT_BYTES });
     }
-    let sources = [has_items, fields.undo.is_some(), fields.restore.is_some()];
-    if sources.into_iter().filter(|is_given| *is_given).count() > 1 {
-        return Err(Error::Content("give only one of `items`, `undo` and `restore`".to_owned()));
+    if let Some(LastStage { prefix, replaces }) = &fields.last_stage {
+        Key::client(prefix)?;
+        replaces.iter().try_for_each(|id| check_id("replaces", id))?;
     }
     Ok(())
+}
+
+fn kind_of(fields: &DeploymentRequest, has_items: bool) -> Result<DeploymentKind, Error> {
+    use DeploymentKind::{Announcement, Apply, Barrier, Commit, Rollback, Undo};
+    let has_changes = has_items || !fields.schemas.is_empty();
+    let sources = [has_changes, fields.undo.is_some(), fields.restore.is_some()];
+    if sources.into_iter().filter(|is_given| *is_given).count() > 1 {
+        return Err(Error::Content(
+            "give only one of `items`, `undo` and `restore`; `schemas` count as items".to_owned(),
+        ));
+    }
+    let implied =
+        DeploymentKind::implied(&fields.message, fields.undo.as_deref(), fields.restore.as_deref());
+    let kind = fields.kind.unwrap_or(if has_changes { Apply } else { implied });
+    let fits = match kind {
+        _ if matches!(implied, Undo | Rollback) => kind == implied,
+        Undo | Rollback => false,
+        Apply => true,
+        Announcement | Barrier => !has_changes,
+        Commit => !has_changes && fields.previous.is_some(),
+    };
+    fits.then_some(kind)
+        .ok_or_else(|| Error::Content("`kind` does not fit the other fields".to_owned()))
 }
 
 /// Each deployment of the outer prefix would delete the keys of the inner one.

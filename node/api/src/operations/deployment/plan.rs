@@ -1,32 +1,51 @@
 //! Finds what a deployment changes, on one snapshot.
 
-use std::collections::BTreeMap;
-
 use kvs_client::ChangeAction;
-use kvs_core::{Body, Condition, Key, NodeId, Prefix, Timestamp, UnixMillis, Version};
+use kvs_core::{Body, Condition, Key, Prefix, UnixMillis, Version};
+use kvs_runtime::database::deployments::CurrentDeployment;
 use kvs_storage::records::deployments::{ChangedKey, StoredEntry};
 use kvs_storage::records::{Content, ContentHash, Moment, Present, View};
+use kvs_storage::writer::MAX_REPLACED_BYTES;
 
 use super::{find, revert};
-use crate::operations::write::{Change, Intent};
+use crate::operations::write::{Atomic, Change, Intent};
 use crate::operations::{Denial, Error};
 
 /// Where the changes of a deployment come from.
 pub(super) enum Source {
-    Items(Vec<Intent>),
+    Items {
+        intents: Vec<Intent>,
+        /// Whether the other keys are meant to keep their values.
+        is_whole: bool,
+    },
     /// The inverse of the deployment with this id. Older revisions than this time are hidden.
     Undo(String, UnixMillis),
-    Restore(Box<Restore>),
+    /// The content after this deployment, which has this time.
+    Restore(Box<StoredEntry>, Moment),
 }
 
-/// The content after a deployment.
-pub(super) struct Restore {
-    pub(super) target: StoredEntry,
-    /// Its time.
-    pub(super) moment: Moment,
+/// What the node knows of the earlier deployments of a prefix. None of their keys may have arrived yet.
+pub(super) struct Known<'a> {
+    /// Newest first.
+    pub(super) list: &'a [StoredEntry],
+    pub(super) current: Option<CurrentDeployment>,
     pub(super) present: Present,
-    /// The last writes that the current deployment consists of. None of its keys may have arrived yet.
-    pub(super) current: BTreeMap<NodeId, Timestamp>,
+}
+
+impl Known<'_> {
+    fn current_entry(&self) -> Option<&StoredEntry> {
+        let id = &self.current.as_ref()?.id;
+        self.list.iter().find(|stored| stored.entry.id == *id)
+    }
+
+    /// Whether the node may have only a part of a batch that has changed the prefix.
+    fn may_be_partial(&self, view: &View<'_>, content: &Content) -> Result<bool, Error> {
+        let current = self.current.iter().flat_map(|current| current.writes.clone());
+        Ok(!view.has_batches_of(
+            &self.present,
+            content.last_writes.clone().into_iter().chain(current),
+        )?)
+    }
 }
 
 /// A change that is wanted.
@@ -49,66 +68,122 @@ pub(super) struct Plan {
     /// One for each step. They are conditional on the snapshot, so that the record of the changes is true.
     pub(super) intents: Vec<Intent>,
     pub(super) steps: Vec<Step>,
+    /// The prefix without these changes.
+    pub(super) found: ContentHash,
     /// The prefix with these changes.
     pub(super) content: Content,
     pub(super) undone: Option<StoredEntry>,
 }
 
 impl Plan {
-    /// The hash can be compared with `like`, unless the source has one.
     pub(super) fn new(
         view: &View<'_>,
         prefix: &Key,
         source: Source,
-        like: ContentHash,
+        known: &Known<'_>,
     ) -> Result<Self, Error> {
         check_visible(view, prefix)?;
-        let plan = |wanted, like| Self::of(view, view.content(prefix, like)?, wanted);
+        let like = known
+            .current_entry()
+            .or(known.list.first())
+            .map(|stored| stored.intent.content)
+            .unwrap_or_default();
         match source {
-            Source::Items(intents) => plan(
-                intents.into_iter().map(|intent| Wanted { intent, restored: None }).collect(),
-                like,
-            ),
+            Source::Items { intents, is_whole } => {
+                let wanted = intents.into_iter().map(|intent| Wanted { intent, restored: None });
+                let mut plan = Self::of(view, view.content(prefix, like)?, wanted.collect())?;
+                // If the prefix is too large for this, the rest of that batch later shows as drift.
+                if is_whole && plan.found != like && known.may_be_partial(view, &plan.content)? {
+                    plan.add_other_keys(view, prefix, known)?;
+                }
+                Ok(plan)
+            }
             Source::Undo(id, oldest) => {
                 let undone = find(view, prefix, &id)?;
                 let wanted = revert::inverse(view, prefix, &undone, oldest)?;
-                Ok(Self { undone: Some(undone), ..plan(wanted, like)? })
+                Ok(Self {
+                    undone: Some(undone),
+                    ..Self::of(view, view.content(prefix, like)?, wanted)?
+                })
             }
-            Source::Restore(restore) => Self::restoring(view, prefix, *restore),
+            Source::Restore(target, moment) => {
+                Self::restoring(view, prefix, (&target, moment), known)
+            }
         }
     }
 
     /// A node with half of a batch does not refuse this, since the one with the other half may be down.
-    fn restoring(view: &View<'_>, prefix: &Key, restore: Restore) -> Result<Self, Error> {
-        let Restore { target, moment, present, current } = restore;
-        let (mut wanted, unknown) = revert::differences(view, prefix, moment)?;
-        let content = view.content(prefix, target.entry.content)?;
-        let writes = content.last_writes.clone().into_iter().chain(current);
-        if !view.has_batches_of(&present, writes)? {
-            revert::add_unchanged(view, prefix, &mut wanted)?;
-        }
-        let plan = Self::of(view, content, wanted)?;
+    fn restoring(
+        view: &View<'_>,
+        prefix: &Key,
+        (target, moment): (&StoredEntry, Moment),
+        known: &Known<'_>,
+    ) -> Result<Self, Error> {
+        let wanted = revert::differences(view, prefix, target, moment.oldest)?;
+        let mut plan = Self::of(view, view.content(prefix, target.entry.content)?, wanted)?;
         if plan.content.hash != target.entry.content {
-            return Err(revert::unknown_content(&target.entry.id, &unknown));
+            let keys = plan.intents.iter().map(|intent| &intent.key);
+            return Err(revert::unknown_content(view, &target.entry.id, keys, moment));
+        }
+        if known.may_be_partial(view, &plan.content)?
+            && !plan.add_other_keys(view, prefix, known)?
+        {
+            return Err(Error::PastUnknown(format!(
+                "this node may have only a part of the latest changes of {prefix}, which is too large to be written \
+                 again as a whole; use another node, or try again once this one has caught up"
+            )));
         }
         Ok(plan)
     }
 
     fn of(view: &View<'_>, content: Content, wanted: Vec<Wanted>) -> Result<Self, Error> {
-        let mut plan = Self { intents: Vec::new(), steps: Vec::new(), content, undone: None };
-        for wanted in wanted {
-            let before = view.current(&wanted.intent.key)?.ok();
-            plan.add(wanted, before)?;
-        }
+        let mut plan = Self {
+            intents: Vec::new(),
+            steps: Vec::new(),
+            found: content.hash,
+            content,
+            undone: None,
+        };
+        wanted.into_iter().try_for_each(|wanted| plan.add(view, wanted))?;
         Ok(plan)
     }
 
-    fn add(&mut self, wanted: Wanted, before: Option<Version>) -> Result<(), Error> {
+    /// Also writes the keys that need no change, and deletes those that the current deployment has yet to create here. The
+    /// missing half of a batch would otherwise change them later. Returns false, and adds nothing, if they are too many.
+    fn add_other_keys(
+        &mut self,
+        view: &View<'_>,
+        prefix: &Key,
+        known: &Known<'_>,
+    ) -> Result<bool, Error> {
+        let current = known.current.as_ref().map(|current| current.id.as_str());
+        let Some(others) = revert::other_keys(view, prefix, current, &self.intents)? else {
+            return Ok(false);
+        };
+        others.into_iter().try_for_each(|wanted| self.add(view, wanted))?;
+        Ok(true)
+    }
+
+    /// The writer has this limit, and a dry run does not reach it.
+    pub(super) fn check_replaced_size(&self) -> Result<(), Error> {
+        let sizes = self.steps.iter().map(|step| match &step.before {
+            Some(Version { body: Body::Value(value), .. }) => value.stored_len(),
+            _ => 0,
+        });
+        if sizes.sum::<usize>() > MAX_REPLACED_BYTES {
+            Err(Atomic::REPLACES_TOO_MUCH)
+        } else {
+            Ok(())
+        }
+    }
+
+    fn add(&mut self, view: &View<'_>, wanted: Wanted) -> Result<(), Error> {
         let Wanted { mut intent, restored } = wanted;
+        let before = view.current(&intent.key)?.ok();
         let holds = intent.condition.holds(before.as_ref().map(Version::head).as_ref());
         let body = if let Change::Put(body, _) = &intent.change { body } else { &Body::Tombstone };
         let action = match (&before, body) {
-            (None, Body::Tombstone) if holds => return Ok(()),
+            (None, _) if holds && matches!(intent.change, Change::Delete) => return Ok(()),
             (_, Body::Tombstone) => ChangeAction::Delete,
             (None, _) => ChangeAction::Create,
             (Some(_), _) => ChangeAction::Change,

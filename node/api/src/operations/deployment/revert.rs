@@ -2,12 +2,10 @@
 
 use std::collections::HashSet;
 
-use kvs_client::{ChangeAction, DeploymentState, MAX_ATOMIC_BYTES, MAX_ATOMIC_KEYS};
-use kvs_core::{
-    Body, Condition, Expiry, Key, Kind, Prefix, RecordId, UnixMillis, Version, VersionId, consul,
-};
+use kvs_client::{ChangeAction, DeploymentState, MAX_ATOMIC_KEYS};
+use kvs_core::{Body, Condition, Expiry, Key, RecordId, UnixMillis, Version, VersionId, consul};
 use kvs_storage::records::deployments::{ChangedKey, StoredEntry};
-use kvs_storage::records::{Moment, RecordPosition, Source, View};
+use kvs_storage::records::{Moment, View};
 use kvs_storage::store::StoreError;
 
 use super::plan::Wanted;
@@ -43,9 +41,7 @@ pub(super) fn inverse(
     if undone.entry.state == DeploymentState::Undone {
         return Err(Error::Content(format!("deployment {id} is undone already")));
     }
-    let changes = view.changed_keys(prefix, id)?.ok_or_else(|| {
-        Error::PastUnknown(format!("this node has not received all of deployment {id} yet"))
-    })?;
+    let changes = view.changed_keys(prefix, id)?.ok_or_else(|| incomplete(id))?;
     let (mut wanted, mut size) = (Vec::new(), Size::default());
     for change in changes {
         let key = Key::client(&change.key)?;
@@ -58,10 +54,13 @@ pub(super) fn inverse(
         let before =
             change.before.map(|before| version(view, &key, before, oldest)?.ok_or_else(lacks));
         let before = before.transpose()?;
-        size.add(before.as_ref())?;
-        wanted.push(return_to(key, before, condition));
+        wanted.push(size.admit(return_to(key, before, condition))?);
     }
     Ok(wanted)
+}
+
+pub(super) fn incomplete(id: &str) -> Error {
+    Error::PastUnknown(format!("this node has not received all of deployment {id} yet"))
 }
 
 /// The condition that a key has what a change has written. After the undo of a later deployment, it has that in
@@ -86,76 +85,95 @@ fn unchanged(
     Ok(Condition::Is(allowed))
 }
 
-/// The changes that make a prefix what it was at a time, and some of the keys whose past is not known.
+/// The changes that make a prefix what it was after a deployment, if the history is complete.
 pub(super) fn differences(
     view: &View<'_>,
     prefix: &Key,
-    moment: Moment,
-) -> Result<(Vec<Wanted>, Vec<Key>), Error> {
-    let (prefix, source) = (Prefix::Under(prefix.clone()), Source::History(moment));
-    let (mut wanted, mut unknown, mut size) = (Vec::new(), Vec::new(), Size::default());
-    let mut next = Some(RecordPosition::first(Kind::Value));
-    while let Some(from) = next {
-        let page = view.differences(&prefix, &source, &from, MAX_ATOMIC_KEYS, MAX_ATOMIC_BYTES)?;
-        next = page.next;
-        for found in page.items {
-            let current = found.current.filter(|current| current.absence(view.now).is_none());
-            if found.past.is_err() && unknown.len() <= NAMED_KEYS {
-                unknown.push(found.record.key.clone());
-            }
-            match (current, found.past.or_else(|_| likely_past(view, &found.record, moment))?) {
-                (None, None) => {}
-                (Some(current), Some(past))
-                    if has_same_value(&current, &past)
-                        && current.expires_at.is_some() == past.expires_at.is_some() => {}
-                (_, past) => {
-                    size.add(past.as_ref())?;
-                    wanted.push(return_to(found.record.key, past, Condition::Always));
-                }
-            }
+    target: &StoredEntry,
+    oldest: UnixMillis,
+) -> Result<Vec<Wanted>, Error> {
+    let (mut wanted, mut size) = (Vec::new(), Size::default());
+    for (key, earlier) in view.keys_changed_since(prefix, target)? {
+        if let Some(change) = difference(view, key, earlier, oldest)? {
+            wanted.push(size.admit(change)?);
         }
     }
-    Ok((wanted, unknown))
+    Ok(wanted)
 }
 
-/// A node that has missed versions cannot tell whether one of them is from before that time. Usually none is, and the hash
-/// of the deployment then proves it.
-fn likely_past(
-    view: &View<'_>,
-    record: &RecordId,
-    Moment { at, oldest }: Moment,
-) -> Result<Option<Version>, StoreError> {
-    let Some(id) = view.last_version_id(record, at)? else { return Ok(None) };
-    Ok(version(view, &record.key, (id, at), oldest)?.filter(|past| past.absence(at).is_none()))
-}
-
-/// Adds a write of each key that needs no change. The missing half of a batch would otherwise replace it later.
-pub(super) fn add_unchanged(
+/// The keys of the first of those changes.
+pub(super) fn differing_keys(
     view: &View<'_>,
     prefix: &Key,
-    wanted: &mut Vec<Wanted>,
-) -> Result<(), Error> {
-    let too_large = |_| {
-        Error::PastUnknown(format!(
-            "this node may have only a part of the latest changes of {prefix}, which is too large to be written \
-             again as a whole; use another node, or try again once this one has caught up"
-        ))
-    };
-    let mut size = Size::default();
-    wanted.iter().try_for_each(|change| size.add(change.restored.as_ref()))?;
-    let changed: HashSet<Key> = wanted.iter().map(|change| change.intent.key.clone()).collect();
-    let keys = view.keys_of_content(prefix, MAX_ATOMIC_KEYS + 1)?;
-    for key in keys.into_iter().filter(|key| !changed.contains(key)) {
-        let current = view.current(&key)?.ok();
-        size.add(current.as_ref()).map_err(too_large)?;
-        wanted.push(return_to(key, current, Condition::Always));
-    }
-    Ok(())
+    target: &StoredEntry,
+    oldest: UnixMillis,
+) -> Result<Vec<String>, StoreError> {
+    let changed = view.keys_changed_since(prefix, target)?.into_iter();
+    let changes =
+        changed.filter_map(|(key, earlier)| difference(view, key, earlier, oldest).transpose());
+    changes.map(|change| Ok(change?.intent.key.to_string())).take(MAX_ATOMIC_KEYS).collect()
 }
 
-/// Why the history does not lead to the hash of a deployment.
-pub(super) fn unknown_content(id: &str, unknown: &[Key]) -> Error {
-    let named: Vec<&str> = unknown.iter().take(NAMED_KEYS).map(Key::as_str).collect();
+/// A key that the caller may not read has no value now or earlier, and so does not differ.
+fn difference(
+    view: &View<'_>,
+    key: Key,
+    earlier: Option<(VersionId, UnixMillis)>,
+    oldest: UnixMillis,
+) -> Result<Option<Wanted>, StoreError> {
+    let earlier =
+        earlier.map(|earlier| version(view, &key, earlier, oldest)).transpose()?.flatten();
+    let is_same = match (view.current(&key)?.ok(), &earlier) {
+        (Some(now), Some(then)) => {
+            has_same_value(&now, then) && now.expires_at.is_some() == then.expires_at.is_some()
+        }
+        (now, then) => now.is_none() && then.is_none(),
+    };
+    Ok((!is_same).then(|| return_to(key, earlier, Condition::Always)))
+}
+
+/// Writes that repeat the present state of each key without an intent, which the prefix has or its `current` deployment has
+/// changed. `None` if they do not fit into a deployment.
+pub(super) fn other_keys(
+    view: &View<'_>,
+    prefix: &Key,
+    current: Option<&str>,
+    intents: &[Intent],
+) -> Result<Option<Vec<Wanted>>, Error> {
+    let mut keys = view.keys_of_content(prefix, MAX_ATOMIC_KEYS + 1)?;
+    let changes = current.map(|id| view.changed_keys(prefix, id)).transpose()?.flatten();
+    for change in changes.iter().flatten().filter(|change| change.action != ChangeAction::Delete) {
+        keys.push(Key::client(&change.key)?);
+    }
+    let mut taken: HashSet<Key> = intents.iter().map(|intent| intent.key.clone()).collect();
+    keys.retain(|key| taken.insert(key.clone()));
+    let mut size = Size { keys: intents.len(), bytes: intents.iter().map(Intent::size).sum() };
+    let mut others = Vec::new();
+    for key in keys {
+        let wanted = match view.current(&key)? {
+            Ok(present) => return_to(key, Some(present), Condition::Always),
+            Err(_) => Wanted {
+                intent: Intent::new(key, Change::Tombstone, Condition::Always),
+                restored: None,
+            },
+        };
+        let Ok(wanted) = size.admit(wanted) else { return Ok(None) };
+        others.push(wanted);
+    }
+    Ok(Some(others))
+}
+
+/// Why the history of the `changed` keys does not lead to the hash of a deployment.
+pub(super) fn unknown_content<'a>(
+    view: &View<'_>,
+    id: &str,
+    changed: impl Iterator<Item = &'a Key>,
+    moment: Moment,
+) -> Error {
+    let is_unknown =
+        |key: &&Key| matches!(view.past(&RecordId::value((*key).clone()), moment), Ok(Err(_)));
+    let unknown: Vec<_> = changed.filter(is_unknown).take(NAMED_KEYS + 1).collect();
+    let named: Vec<&str> = unknown.iter().take(NAMED_KEYS).map(|key| key.as_str()).collect();
     let more = if unknown.len() > NAMED_KEYS { " and others" } else { "" };
     let reason = if named.is_empty() {
         "its history has other keys or values for that time, because deleted keys were purged or other writes \
@@ -195,11 +213,9 @@ struct Size {
 }
 
 impl Size {
-    fn add(&mut self, version: Option<&Version>) -> Result<(), Error> {
+    fn admit(&mut self, wanted: Wanted) -> Result<Wanted, Error> {
         self.keys += 1;
-        if let Some(Version { body: Body::Value(value), .. }) = version {
-            self.bytes += value.len();
-        }
-        Atomic::check_size(self.keys, self.bytes)
+        self.bytes += wanted.intent.size();
+        Atomic::check_size(self.keys, self.bytes).map(|()| wanted)
     }
 }

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use kvs_client::{Deployment, DeploymentState};
+use kvs_client::DeploymentState;
+use kvs_client::full::{CheckResult, Deployment};
 use kvs_core::{Condition, Key, Prefix, Right};
 use kvs_storage::records::deployments::{Current, DeploymentRecords, StoredEntry};
 use kvs_storage::writer::Write;
@@ -22,7 +23,7 @@ pub(crate) async fn set(
         return Err(Error::Content("state must be `applied` or `failed`".to_owned()));
     }
     let current = context.database().deployments().of(&prefix).current.map(|current| current.id);
-    let stored = stored(context, &prefix, id.or(current)).await?;
+    let stored = entry(context, &prefix, id.or(current)).await?;
     if stored.entry.author.is_none() || stored.entry.author != context.caller.user() {
         check_may_manage(context, &prefix).await?;
     }
@@ -30,10 +31,30 @@ pub(crate) async fn set(
     if stored.entry.state == DeploymentState::Undone {
         return Err(Error::Content(format!("deployment {id} is undone")));
     }
-    let (record, entry) = (DeploymentRecords::of(&prefix).entry(id)?, stored.with_state(state));
-    commit(context, write_record(context, record, &entry, Condition::Is(vec![stored.version]))?)
-        .await?;
-    Ok(describe(context, &prefix, StoredEntry { entry, ..stored }))
+    let mut records = vec![with_state(context, &prefix, &stored, state)?];
+    // Values that were restored have passed now, whichever deployment they return with.
+    let origin = stored.intent.origin.clone().filter(|origin| origin != id);
+    if origin.is_some() && state == DeploymentState::Applied && stored.check.is_open() {
+        let origin = entry(context, &prefix, origin).await?;
+        records.push(if origin.entry.state == DeploymentState::Undone {
+            let record = DeploymentRecords::of(&prefix).check(&origin.entry.id)?;
+            write_record(context, record, &CheckResult::Passed, Condition::Always)?
+        } else {
+            with_state(context, &prefix, &origin, state)?
+        });
+    }
+    commit(context, &records).await?;
+    Ok(describe(context, &prefix, entry(context, &prefix, Some(stored.entry.id)).await?))
+}
+
+fn with_state(
+    context: &Context,
+    prefix: &Key,
+    stored: &StoredEntry,
+    state: DeploymentState,
+) -> Result<Write, Error> {
+    let record = DeploymentRecords::of(prefix).entry(&stored.entry.id)?;
+    write_record(context, record, &stored.with_state(state), Condition::Is(vec![stored.version]))
 }
 
 /// Returns the deployment that was current.
@@ -41,21 +62,21 @@ pub(crate) async fn release(context: &Context, prefix: Prefix) -> Result<Deploym
     let prefix = checked_prefix(context, prefix, &[Right::Read, Right::Write])?;
     check_may_manage(context, &prefix).await?;
     let deployed = context.database().deployments().of(&prefix);
-    let stored = stored(context, &prefix, deployed.current.map(|current| current.id)).await?;
+    let stored = entry(context, &prefix, deployed.current.map(|current| current.id)).await?;
     let released = Current { prefix: prefix.to_string(), id: None, builds_on: BTreeMap::new() };
     let unchanged = Condition::Is(deployed.record.into_iter().collect());
     let record = DeploymentRecords::of(&prefix).current()?;
-    commit(context, write_record(context, record, &released, unchanged)?).await?;
+    commit(context, &[write_record(context, record, &released, unchanged)?]).await?;
     Ok(describe(context, &prefix, stored))
 }
 
-async fn stored(context: &Context, prefix: &Key, id: Option<String>) -> Result<StoredEntry, Error> {
+async fn entry(context: &Context, prefix: &Key, id: Option<String>) -> Result<StoredEntry, Error> {
     let (prefix, id) = (prefix.clone(), id.ok_or(Error::NoDeployment(None))?);
     read(context, move |view| find(view, &prefix, &id)).await
 }
 
-async fn commit(context: &Context, record: Write) -> Result<(), Error> {
-    match Atomic::new(Vec::new())?.commit(context, &[record]).await {
+async fn commit(context: &Context, records: &[Write]) -> Result<(), Error> {
+    match Atomic::new(Vec::new())?.commit(context, records).await {
         Err(Error::Precondition(_)) => Err(Error::Contended),
         committed => committed.map(drop),
     }

@@ -2,19 +2,29 @@
 
 use foldhash::{HashSet, HashSetExt as _};
 use kvs_client::{MAX_ATOMIC_BYTES, MAX_ATOMIC_KEYS};
-use kvs_core::{Body, Condition, RecordId};
+use kvs_core::{Condition, RecordId};
 use kvs_storage::writer::{Aborted, Applied, MAX_REPLACED_BYTES, Receipt, Write, WriteError};
 
 use super::commit::{is_outdated, outcome};
-use super::{Change, Intent, check_writable, prepare, read_ahead};
+use super::prepare::prepare_with;
+use super::{Change, Intent, check_writable, read_ahead};
+use crate::operations::schemas::NewSchema;
 use crate::operations::{Context, Error};
 
 /// Intents for different keys, within the limits of an atomic write.
-pub(crate) struct Atomic(Vec<Intent>);
+pub(crate) struct Atomic {
+    intents: Vec<Intent>,
+    schemas: Vec<NewSchema>,
+}
 
 impl Atomic {
+    pub(crate) const REPLACES_TOO_MUCH: Error = Error::TooLarge {
+        what: "total of the values that are replaced together",
+        limit: MAX_REPLACED_BYTES,
+    };
+
     pub(crate) fn new(mut intents: Vec<Intent>) -> Result<Self, Error> {
-        Self::check_size(intents.len(), intents.iter().map(size).sum())?;
+        Self::check_size(intents.len(), intents.iter().map(Intent::size).sum())?;
         let mut keys = HashSet::with_capacity(intents.len());
         if let Some(index) = intents.iter().position(|intent| !keys.insert(&intent.key)) {
             let twice = Error::Content("an earlier item has the same key".to_owned());
@@ -26,7 +36,12 @@ impl Atomic {
                 intent.change = Change::Tombstone;
             }
         }
-        Ok(Self(intents))
+        Ok(Self { intents, schemas: Vec::new() })
+    }
+
+    /// The records of these schemas must be among those that are committed.
+    pub(crate) fn with_schemas(self, schemas: Vec<NewSchema>) -> Self {
+        Self { schemas, ..self }
     }
 
     pub(crate) const fn check_size(keys: usize, bytes: usize) -> Result<(), Error> {
@@ -41,17 +56,17 @@ impl Atomic {
     }
 
     pub(crate) fn intents(&self) -> &[Intent] {
-        &self.0
+        &self.intents
     }
 
     pub(crate) fn into_intents(self) -> Vec<Intent> {
-        self.0
+        self.intents
     }
 
     /// Writes nothing, and leaves conditions unchecked.
     pub(crate) async fn check(&self, context: &Context) -> Result<(), Error> {
         context.session.write_nothing();
-        read_ahead(context, &self.0).await;
+        read_ahead(context, &self.intents).await;
         self.prepare(context).await.map(drop)
     }
 
@@ -66,7 +81,7 @@ impl Atomic {
         context: &Context,
         records: &[Write],
     ) -> Result<Vec<Option<Receipt>>, Error> {
-        read_ahead(context, &self.0).await;
+        read_ahead(context, &self.intents).await;
         let mut attempts = context.database().attempts();
         loop {
             check_writable(&context.node)?;
@@ -79,18 +94,15 @@ impl Atomic {
                             Ok(Applied::Committed(receipt)) => Some(receipt),
                             _ => None,
                         });
-                        return Ok(receipts.take(self.0.len()).collect());
+                        return Ok(receipts.take(self.intents.len()).collect());
                     }
                     Err(Aborted::Refused(index, error)) => (index, error),
-                    Err(Aborted::TooLarge) => {
-                        let what = "total of the values that are replaced together";
-                        return Err(Error::TooLarge { what, limit: MAX_REPLACED_BYTES });
-                    }
+                    Err(Aborted::TooLarge) => return Err(Self::REPLACES_TOO_MUCH),
                 };
             if !derived.get(index).is_some_and(|is_derived| is_outdated(Err(error), *is_derived)) {
                 return Err(self.refusal(context, index, error).await);
             }
-            let locked = self.0.iter().map(|intent| RecordId::value(intent.key.clone()));
+            let locked = self.intents.iter().map(|intent| RecordId::value(intent.key.clone()));
             attempts.retry(locked.collect()).await?;
         }
     }
@@ -98,9 +110,10 @@ impl Atomic {
     /// Returns the writes, and for each whether its condition is derived from what was read.
     async fn prepare(&self, context: &Context) -> Result<(Vec<Write>, Vec<bool>), Error> {
         let (mut writes, mut derived) = (Vec::new(), Vec::new());
-        for (index, intent) in self.0.iter().enumerate() {
+        for (index, intent) in self.intents.iter().enumerate() {
             let refused = |error: Error| error.of_item(index, intent.key.as_str());
-            let (write, is_derived) = prepare(context, intent).await.map_err(refused)?.into_parts();
+            let (write, is_derived) =
+                prepare_with(context, intent, &self.schemas).await.map_err(refused)?.into_parts();
             writes.push(context.session.add_context(&context.node, write));
             derived.push(is_derived);
         }
@@ -108,17 +121,8 @@ impl Atomic {
     }
 
     async fn refusal(&self, context: &Context, index: usize, error: WriteError) -> Error {
-        let Some(intent) = self.0.get(index) else { return error.into() };
+        let Some(intent) = self.intents.get(index) else { return error.into() };
         let refusal = outcome(context, intent, Err(error)).await.err();
         refusal.unwrap_or_else(|| error.into()).of_item(index, intent.key.as_str())
     }
-}
-
-fn size(intent: &Intent) -> usize {
-    let value = match &intent.change {
-        Change::Put(Body::Value(value), _) => value.len(),
-        Change::Patch(patch) => patch.len(),
-        Change::Put(..) | Change::Delete | Change::Tombstone => 0,
-    };
-    intent.key.as_str().len() + value
 }

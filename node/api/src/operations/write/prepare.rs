@@ -7,6 +7,7 @@ use kvs_storage::writer::Write;
 use super::patch::patched;
 use super::{Change, Intent, Purpose};
 use crate::operations::key_access::{self, RestoredRevision, WriteNeeds};
+use crate::operations::schemas::NewSchema;
 use crate::operations::{Context, Error, absence, schemas, values};
 
 /// A write that its caller may make, and whose value meets the schemas of its key.
@@ -29,7 +30,19 @@ impl Checked {
 }
 
 /// Writes nothing. The condition is left to the writer.
-pub(crate) async fn prepare(context: &Context, intent: &Intent) -> Result<Checked, Error> {
+pub(crate) fn prepare(
+    context: &Context,
+    intent: &Intent,
+) -> impl Future<Output = Result<Checked, Error>> {
+    prepare_with(context, intent, &[])
+}
+
+/// The caller must commit the `new` schemas together with the write.
+pub(super) async fn prepare_with(
+    context: &Context,
+    intent: &Intent,
+    new: &[NewSchema],
+) -> Result<Checked, Error> {
     let Intent { key, change, condition, id, purpose } = intent;
     check_known(context, intent).await?;
     let expiry = expiry(context, intent).await?;
@@ -55,7 +68,7 @@ pub(crate) async fn prepare(context: &Context, intent: &Intent) -> Result<Checke
         }
     };
     if let Command::Put { body, .. } = &command {
-        schemas::enforce(context, key, body).await?;
+        schemas::enforce(context, key, body, new).await?;
     }
     let mut command = command.guarded(guard);
     if let Purpose::Rollback { earlier, .. } = *purpose {

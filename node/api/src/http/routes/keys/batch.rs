@@ -131,7 +131,7 @@ async fn commit_atomic(call: &Call, atomic: &Atomic) -> Result<Vec<Finished>, Pr
 }
 
 async fn check(call: &Call, intents: &[Intent]) -> Result<Vec<Finished>, Problem> {
-    let refusals = write::dry_run(call, intents).await?.into_iter();
+    let refusals = write::dry_run(call, intents, &[]).await?.into_iter();
     let refused = |error: Error| Finished::Refused(error.into());
     Ok(refusals.map(|refusal| refusal.map_or(Finished::NoContent, refused)).collect())
 }

@@ -22,7 +22,7 @@ use crate::http::openapi::describe::{
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::acks::Acks;
 use crate::operations::cursor_cipher::CursorCipher;
-use crate::operations::{Error, rules, scopes};
+use crate::operations::{rules, schemas, scopes};
 
 /// A page of violations ends after this time, since each value can take a second.
 const PAGE_TIME: Duration = Duration::from_secs(1);
@@ -106,7 +106,8 @@ pub(crate) async fn set(mut call: Call, path: Prefix) -> HandlerResult {
     let acks = acks::take(&mut call)?;
     call.query.finish()?;
     let acks = Acks::check(&call, acks, std::iter::empty()).await?;
-    let rule = compile(&call, pattern).await?;
+    json_body::expect_json(&call, &["application/schema+json"], "application/json")?;
+    let rule = schemas::compile(&call, pattern, &call.body).await?;
     if !is_dry_run {
         let stored =
             StoredSchema { pattern: rule.pattern.0.to_string(), schema: rule.text.clone() };
@@ -115,20 +116,6 @@ pub(crate) async fn set(mut call: Call, path: Prefix) -> HandlerResult {
     let rules_of = |key: &Key| Vec::from_iter(rule.pattern.matches(key).then(|| rule.clone()));
     let response = find_violations(&call, prefix, after, rules_of).await?;
     Ok(if is_dry_run { response } else { acks::wait(&call, acks, response).await })
-}
-
-async fn compile(call: &Call, pattern: KeyPattern) -> Result<Arc<SchemaRule>, Problem> {
-    json_body::expect_json(call, &["application/schema+json"], "application/json")?;
-    let database = call.database();
-    kvs_core::json::check(&call.body, database.settings().limits.json_depth)?;
-    let text =
-        serde_json::from_slice(&call.body).map_err(|error| Error::Content(error.to_string()))?;
-    let rule = SchemaRule::new(pattern, text, database.now());
-    let compiling = database.schemas().run_long(move || match rule.compile() {
-        Ok(_) => Ok(Arc::new(rule)),
-        Err(error) => Err(Error::Content(error.to_string())),
-    });
-    Ok(compiling.await??)
 }
 
 pub(crate) fn describe_set(operation: Description) -> Description {

@@ -7,7 +7,7 @@ use std::fmt;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use kvs_client::DeploymentRequest;
+use kvs_client::full::DeploymentRequest;
 use kvs_config::Settings;
 use kvs_core::decide::Expiry;
 use kvs_core::value::{ContentType, Value};
@@ -163,8 +163,20 @@ pub(crate) fn deployment(
     body: &Bytes,
     settings: &Settings,
 ) -> Result<(DeploymentRequest, Atomic), Problem> {
-    let fields =
-        &["id", "previous", "message", "commit", "rollout", "checking", "items", "undo", "restore"];
+    let fields = &[
+        "id",
+        "previous",
+        "message",
+        "commit",
+        "rollout",
+        "checking",
+        "items",
+        "undo",
+        "restore",
+        "kind",
+        "schemas",
+        "last_stage",
+    ];
     let (items, deployment) = request(body, settings, "a deployment", fields)?;
     Ok((deployment, all_or_none(items.unwrap_or_default(), body, settings)?))
 }

@@ -1,0 +1,177 @@
+//! The records that are written together with the changes of a deployment.
+
+use std::time::Duration;
+
+use kvs_client::full::DeploymentKind;
+use kvs_client::{ChangeAction, DeploymentState};
+use kvs_core::{Command, Condition};
+use kvs_runtime::database::deployments::DeployedPrefix;
+use kvs_storage::records::deployments::{
+    Basis, Current, DeploymentRecords, Entry, StoredEntry, StoredIntent,
+};
+use kvs_storage::writer::Write;
+
+use super::deploy::Request;
+use super::plan::Plan;
+use super::schemas::SchemaChanges;
+use super::write_record;
+use crate::operations::values::new_version_id;
+use crate::operations::{Context, Error};
+
+/// A prefix lists at least so many deployments, and all within this time or its retention period.
+const LISTED: usize = 100;
+const LISTED_FOR: Duration = Duration::from_hours(30 * 24);
+/// The most deployments that a new one removes from the list.
+const REMOVED_AT_ONCE: usize = 10;
+
+/// A deployment that only lacks the checks of its single writes.
+pub(super) struct Prepared<'a> {
+    pub(super) request: &'a Request,
+    pub(super) deployed: DeployedPrefix,
+    pub(super) plan: Plan,
+    pub(super) schemas: SchemaChanges,
+    /// The earlier deployments of the prefix, newest first.
+    pub(super) list: Vec<StoredEntry>,
+    pub(super) retention: Option<Duration>,
+}
+
+/// Where the values come from that a deployment leaves.
+enum Values<'a> {
+    New,
+    /// They are those of this deployment, or from before all deployments.
+    Inherited(Option<&'a StoredEntry>),
+    /// They are those of this deployment without the changes of an earlier one.
+    Reduced(&'a StoredEntry),
+}
+
+impl Prepared<'_> {
+    /// The entry is last, so that its timestamp is that of the last write.
+    pub(super) fn records(&self, context: &Context) -> Result<Vec<Write>, Error> {
+        let Self { request: Request { prefix, fields, kind, .. }, plan, schemas, .. } = self;
+        let (names, id, always) = (DeploymentRecords::of(prefix), &fields.id, || Condition::Always);
+        let purge_horizon = context.database().purge_horizon();
+        let mut builds_on = plan.content.last_writes.clone();
+        builds_on.retain(|_, last| *last > purge_horizon);
+        let intent = self.intent(Basis { builds_on: builds_on.clone(), purge_horizon });
+        let mut writes = schemas.writes.clone();
+        for id in self.outdated(context, &intent) {
+            let delete = |record| Write { record, command: Command::delete(new_version_id()) };
+            writes.extend(names.all(id)?.map(delete));
+        }
+        if let Some(undone) = &plan.undone {
+            let entry = undone.with_state(DeploymentState::Undone);
+            writes.push(write_record(context, names.check(&entry.id)?, &undone.check, always())?);
+            writes.push(write_record(context, names.entry(&entry.id)?, &entry, always())?);
+        }
+        if !schemas.replaced.is_empty() {
+            writes.push(write_record(context, names.schemas(id)?, &schemas.replaced, always())?);
+        }
+        let changes: Vec<_> = plan.steps.iter().map(|step| &step.change).collect();
+        writes.push(write_record(context, names.changes(id)?, &changes, always())?);
+        writes.push(write_record(context, names.intent(id)?, &intent, always())?);
+        if *kind != DeploymentKind::Commit {
+            let current = Current { prefix: prefix.to_string(), id: Some(id.clone()), builds_on };
+            let unchanged =
+                self.deployed.record.map_or(Condition::Absent, |id| Condition::Is(vec![id]));
+            writes.push(write_record(context, names.current()?, &current, unchanged)?);
+        }
+        writes.push(write_record(
+            context,
+            names.entry(id)?,
+            &self.entry(context),
+            Condition::Absent,
+        )?);
+        Ok(writes)
+    }
+
+    /// The deployments that leave the list. Those that the prefix still refers to stay.
+    fn outdated(&self, context: &Context, intent: &StoredIntent) -> Vec<&String> {
+        let oldest = context
+            .database()
+            .safe_time()
+            .before(self.retention.unwrap_or_default().max(LISTED_FOR));
+        let needed = [&self.request.fields.undo, &self.request.fields.previous, &intent.origin]
+            .map(Option::as_ref);
+        let old = self.list.iter().skip(LISTED).rev().take_while(|stored| stored.at < oldest);
+        old.map(|stored| &stored.entry.id)
+            .filter(|id| !needed.contains(&Some(id)))
+            .take(REMOVED_AT_ONCE)
+            .collect()
+    }
+
+    fn values(&self) -> Values<'_> {
+        let listed = |id: &Option<String>| {
+            self.list.iter().find(|stored| Some(&stored.entry.id) == id.as_ref())
+        };
+        let current = listed(&self.request.fields.previous);
+        match (self.request.kind, &self.plan.undone, current) {
+            (_, Some(undone), Some(current)) if current.intent.origin != undone.intent.origin => {
+                Values::Reduced(current)
+            }
+            (_, Some(undone), Some(_)) => Values::Inherited(listed(&undone.entry.previous)),
+            (DeploymentKind::Apply | DeploymentKind::Undo, ..) => Values::New,
+            (DeploymentKind::Rollback, ..) => {
+                Values::Inherited(listed(&self.request.fields.restore))
+            }
+            (
+                DeploymentKind::Announcement | DeploymentKind::Barrier | DeploymentKind::Commit,
+                ..,
+            ) => Values::Inherited(current),
+        }
+    }
+
+    fn intent(&self, basis: Basis) -> StoredIntent {
+        let (fields, hash) = (&self.request.fields, self.plan.content.hash);
+        let own = || Some(fields.id.clone());
+        let (origin, content) = match self.values() {
+            Values::New => (own(), hash),
+            Values::Inherited(None) => (None, hash),
+            Values::Inherited(Some(from)) => (from.intent.origin.clone(), from.intent.content),
+            Values::Reduced(from) => {
+                (own(), from.intent.content.with_changes(self.plan.found, hash))
+            }
+        };
+        StoredIntent {
+            kind: self.request.kind,
+            origin: if fields.checking { own() } else { origin },
+            has_check: fields.checking,
+            content,
+            schemas: self.schemas.replaced.iter().map(|schema| schema.pattern.clone()).collect(),
+            last_stage: fields.last_stage.clone(),
+            basis: Some(basis),
+        }
+    }
+
+    fn entry(&self, context: &Context) -> Entry {
+        let count = |action| {
+            self.plan.steps.iter().filter(|step| step.change.action == action).count() as u64
+        };
+        let fields = self.request.fields.clone();
+        let inherited = match self.values() {
+            Values::Inherited(Some(from)) | Values::Reduced(from) => from.entry.commit.clone(),
+            Values::Inherited(None) | Values::New => None,
+        };
+        Entry {
+            id: fields.id,
+            request_hash: self.request.hash.clone(),
+            written: None,
+            author: context.caller.user(),
+            author_name: context.caller.authenticated().map(|user| user.name.to_string()),
+            message: fields.message,
+            commit: fields.commit.or(inherited),
+            rollout: fields.rollout,
+            state: if fields.checking {
+                DeploymentState::Checking
+            } else {
+                DeploymentState::Applied
+            },
+            previous: fields.previous,
+            undoes: fields.undo,
+            restores: fields.restore,
+            content: self.plan.content.hash,
+            created: count(ChangeAction::Create),
+            changed: count(ChangeAction::Change),
+            deleted: count(ChangeAction::Delete),
+        }
+    }
+}
