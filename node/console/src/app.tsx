@@ -1,4 +1,5 @@
 // The frame of all pages: who is signed in, and where to go.
+
 import type { ComponentType } from "preact";
 import { useCallback, useEffect, useRef, useState } from "preact/hooks";
 import type { ApiError } from "./api/client";
@@ -6,6 +7,7 @@ import { type Identity, identify, may, storedToken, storeToken } from "./identit
 import { KeysPage } from "./keys/page";
 import { type Place, placeLink, usePlace } from "./router";
 import { SignIn, SignInAgain } from "./sign_in";
+import { StoreName, useStore } from "./store";
 import { PageContext } from "./ui/context";
 import { lazy } from "./ui/lazy";
 import { Failure, Loading, Name } from "./ui/parts";
@@ -20,6 +22,12 @@ interface Section {
 
 const SECTIONS: Section[] = [
   { page: "keys", title: "Keys", view: KeysPage, isShown: () => true },
+  {
+    page: "deployments",
+    title: "Deployments",
+    view: lazy((views) => views.DeploymentsPage),
+    isShown: (identity) => may(identity, "read"),
+  },
   {
     page: "conflicts",
     title: "Conflicts",
@@ -120,15 +128,18 @@ function Frame({ identity, signOut }: { identity: Identity; signOut: () => void 
   const sections = SECTIONS.filter((section) => section.isShown(identity));
   const section = sections.find((section) => section.page === place.page) ?? sections[0];
   const View = section?.view;
+  const store = useStore(identity.api);
   useEffect(() => {
-    document.title = `${place.path === "" ? (section?.title ?? "") : place.path} – KVS`;
-  }, [place.path, section]);
+    // The store comes first, since narrow tabs show only the beginning.
+    document.title = [store?.name, place.path || section?.title, "KVS"].filter(Boolean).join(" – ");
+  }, [store, place.path, section]);
   return (
     <PageContext.Provider value={{ identity, notify }}>
       <header class="frame">
         <a class="brand" href={placeLink("keys")}>
           <img src="./icon.svg" alt="" width="22" height="22" /> KVS
         </a>
+        {store !== undefined && <StoreName store={store} server={identity.server} />}
         <nav aria-label="Pages">
           {sections.map(({ page, title }) => (
             <a key={page} href={placeLink(page)} aria-current={page === section?.page ? "page" : undefined}>

@@ -52,6 +52,13 @@ test("pictures", async () => {
       await page.setViewportSize({ width: 1200, height: 900 });
       for (const text of ["Nodes: 3 of 3", "+ .limit: 20", "~ .limit"]) await page.getByText(text).waitFor();
     });
+    await deploy(first, "app/prod", opening, { cart: '{"limit":20}' });
+    await deploy(first, "app/test", { ...carts, checking: true }, { cart: '{"limit":50}' });
+    first.kvs("put", "app/prod/cart", '{"limit":25}');
+    await take("console-deployments", "#/deployments", async (page) => {
+      await page.setViewportSize({ ...viewport, height: 490 });
+      await page.getByText("Nodes: 3 of 3").nth(2).waitFor();
+    });
     await take("console-cluster", "#/cluster", async (page) => {
       await page.setViewportSize({ ...viewport, height: 720 });
       // Writes go on until the charts are full.

@@ -70,7 +70,7 @@ function Line({ place, before, after, isSecret }: Difference) {
   );
 }
 
-const isSame = (old: Value | null, now: Value | null) =>
+export const isSame = (old: Value | null, now: Value | null) =>
   old?.bytes.length === now?.bytes.length && (old?.bytes.every((byte, at) => byte === now?.bytes[at]) ?? true);
 
 async function differencesOf({ old, now }: Sides): Promise<Difference[]> {
@@ -82,7 +82,7 @@ async function differencesOf({ old, now }: Sides): Promise<Difference[]> {
 }
 
 /** Returns `undefined` if the value is not text. */
-async function documentOf({ bytes, contentType }: Value): Promise<Document | undefined> {
+export async function documentOf({ bytes, contentType }: Value): Promise<Document | undefined> {
   const text = decode(bytes);
   if (text === undefined) return undefined;
   const syntax = syntaxOf(contentType);

@@ -1,4 +1,5 @@
 // Forms that create, copy, rename and delete keys.
+
 import { useState } from "preact/hooks";
 import { ApiError, keyRoute } from "../api/client";
 import { curl, curlBatch, curlPages, kvs, STRICT, shell } from "../commands";
@@ -8,11 +9,12 @@ import { usePage } from "../ui/context";
 import { Dialog, Field } from "../ui/dialog";
 import { Command, count, Failure, Loading, Name, Progress } from "../ui/parts";
 import { type Resource, useAction, useResource } from "../ui/resource";
+import { useHidden } from "./hidden";
 import type { Stored } from "./key";
 import { ManagedWarning } from "./managed";
 import { putLines } from "./put_lines";
 import { SchemaCheck } from "./schema_check";
-import { deleteEntries, entries, hasHidden, MOST_KEYS, transfer } from "./subtree";
+import { deleteEntries, entries, MOST_KEYS, transfer } from "./subtree";
 import { useSyntaxCheck } from "./syntax_check";
 import type { Syntax } from "./value";
 
@@ -287,24 +289,6 @@ export function DeleteFolder({ path, onClose, onDone }: Omit<DeleteProps, "uuid"
       <Command lines={lines} />
     </Dialog>
   );
-}
-
-/** What to say, before and after an action on a folder, about the keys that it leaves out. */
-function useHidden(folder: string | undefined, verb: string) {
-  const { api } = usePage().identity;
-  const { data, loading } = useResource(`hidden ${folder}`, async (signal) =>
-    folder === undefined ? false : hasHidden(api, folder, signal),
-  );
-  if (loading || data === false) return { loading, notes: [], advice: null };
-  return {
-    loading,
-    notes: [`${data ? "keys" : "any keys"} that you may not read were not ${verb}`],
-    advice: (
-      <p class="advice">
-        This folder {data ? "also has" : "may also have"} keys that you may not read. They will not be {verb}.
-      </p>
-    ),
-  };
 }
 
 /** In place of the number of keys: it is not known yet, or there are too many for this page. */

@@ -1,8 +1,10 @@
 // The keys in a folder, as a table.
+
 import { useEffect, useRef, useState } from "preact/hooks";
 import { keyRoute } from "../api/client";
 import type { ListItem } from "../api/types";
 import { curlPages, kvs } from "../commands";
+import { FolderState } from "../deployments/folder_state";
 import { may } from "../identity";
 import { placeLink } from "../router";
 import { isSecret } from "../secrets";
@@ -102,6 +104,7 @@ export function FolderView({ path, hasValue, rights, onChange }: Props) {
         )}
         <Command lines={lines} />
       </div>
+      {listed.data !== undefined && <FolderState path={path} version={items.map(({ uuid }) => uuid).join()} />}
       <Failure error={listed.error} />
       {listed.data === undefined && listed.error === undefined && <Loading />}
       {listed.data !== undefined && !hasKeys && (

@@ -1,4 +1,5 @@
 // Writes the keys of a file. The node reads it, so that all formats of `kvs import` work.
+
 import { useState } from "preact/hooks";
 import { ApiError, TOO_LARGE, tooLarge } from "../api/client";
 import type { operations } from "../api/schema";
@@ -8,6 +9,7 @@ import { Dialog, Field } from "../ui/dialog";
 import { Command, count, Failure, Loading, Name, size } from "../ui/parts";
 import { useAction, useResource } from "../ui/resource";
 import { ManagedWarning } from "./managed";
+import { hasWholeKeys, ORIGINAL_KEYS, type Placement, placementOf } from "./placement";
 
 /** What the node has found in a file: requests that write it. */
 interface Parsed {
@@ -55,11 +57,17 @@ export function Import({ folder, onClose, onDone }: { folder: string; onClose: (
   const [table, setTable] = useState<File>();
   const isTable =
     from === "csv" || (from === "" && file !== undefined && (file === table || /\.[ct]sv$/i.test(file.name)));
-  const [under, setUnder] = useState(folder);
+  const [chosen, choose] = useState<Placement>();
+  /** What suits the file, until the user chooses something else. */
+  const [suggested, suggest] = useState<Placement>();
+  const { under, renames } = chosen ?? suggested ?? { under: folder, renames: "" };
+  const setRenames = (renames: string) => choose({ under, renames });
+  const openFile = (file: File | undefined) => {
+    setFile(file);
+    suggest(undefined);
+  };
   const [split, setSplit] = useState(false);
   const [replace, setReplace] = useState(false);
-  /** One a line. */
-  const [renames, setRenames] = useState("");
   const [done, setDone] = useState(0);
   const options = {
     under: under || undefined,
@@ -85,6 +93,10 @@ export function Import({ folder, onClose, onDone }: { folder: string; onClose: (
           signal,
         });
         if (read.format === "csv") setTable(file);
+        if (hasWholeKeys(read.format) && folder !== "" && !chosen && !suggested) {
+          const keys = read.items.map(({ key }) => key.slice(folder.length + 1));
+          suggest(placementOf(folder, file.name, keys));
+        }
         return read;
       } catch (error) {
         const reason = error instanceof ApiError ? NOT_RECOGNISED.exec(error.message)?.[1] : undefined;
@@ -160,7 +172,7 @@ export function Import({ folder, onClose, onDone }: { folder: string; onClose: (
         label="File"
         help="Exports of kvs, Consul, etcd, Redis and CouchDB; JSON, YAML, TOML; ConfigMaps and Secrets; .env, .properties, CSV"
       >
-        <input type="file" onChange={(event) => setFile(event.currentTarget.files?.[0])} />
+        <input type="file" onChange={(event) => openFile(event.currentTarget.files?.[0])} />
       </Field>
       <Field label="Format">
         <select value={from} onChange={(event) => setFrom(event.currentTarget.value)}>
@@ -190,7 +202,7 @@ export function Import({ folder, onClose, onDone }: { folder: string; onClose: (
         <input
           class="key"
           value={under}
-          onInput={(event) => setUnder(event.currentTarget.value.trim())}
+          onInput={(event) => choose({ under: event.currentTarget.value.trim(), renames })}
           autocomplete="off"
           spellcheck={false}
         />
@@ -221,6 +233,14 @@ export function Import({ folder, onClose, onDone }: { folder: string; onClose: (
       {file !== undefined && parsed.loading && <Loading />}
       <Failure error={parsed.error} />
       {found !== null && <Preview parsed={found} rename={rename} />}
+      {found !== null && hasWholeKeys(found.format) && under !== "" && (
+        <p class="advice">
+          These keys differ from those in the export.{" "}
+          <button type="button" class="quiet" onClick={() => choose(ORIGINAL_KEYS)}>
+            Use the original keys
+          </button>
+        </p>
+      )}
       <ManagedWarning keys={found?.items.map(({ key }) => key) ?? [under]} />
       {write.running && (
         <p role="status">

@@ -14,6 +14,7 @@ import { useRights } from "./rights";
 import { readAgain, readValue, type Value } from "./value";
 import { ValueView } from "./value_view";
 
+const Search = lazy((views) => views.Search);
 const Timeline = lazy((views) => views.Timeline);
 
 export interface Stored {
@@ -62,6 +63,7 @@ export function KeyView({ path, tab, onChange }: Props) {
   const tabs = [
     { id: "value", title: "Value", isShown: hasValue },
     { id: "keys", title: "Keys below", isShown: true },
+    { id: "search", title: "Search", isShown: true },
     { id: "timeline", title: "Timeline", isShown: true },
     { id: "access", title: "Access", isShown: path !== "" },
   ].filter((tab) => tab.isShown);
@@ -90,6 +92,7 @@ export function KeyView({ path, tab, onChange }: Props) {
         />
       )}
       {current === "keys" && <FolderView path={path} hasValue={hasValue} rights={rights} onChange={changed} />}
+      {current === "search" && <Search path={path} />}
       {current === "timeline" && (
         <Timeline
           key={tab}

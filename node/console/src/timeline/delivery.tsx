@@ -1,38 +1,54 @@
 // Which nodes, sites and edges have a deployment, and whether the keys still equal it.
-import { useRef } from "preact/hooks";
+
+import { useEffect, useRef } from "preact/hooks";
 import { keyRoute } from "../api/client";
 import type { Delivery, Deployment } from "../api/types";
+import { isUnchecked } from "../deployments/state";
 import { useApi, usePage } from "../ui/context";
 import { Dialog } from "../ui/dialog";
 import { Command, count, Failure, Loading, Name } from "../ui/parts";
 import { useRefresh, useResource } from "../ui/resource";
 import { readLines } from "./deployment";
 import { idOf } from "./entries";
-import { ShortList } from "./parts";
+import { KeyLink, ShortList } from "./parts";
 import { type Group, groupsOf } from "./places";
 
 /** Nodes write their receipts at most this often, in milliseconds. */
 const REFRESH = 2_000;
 
-/** Follows the delivery until it is complete. */
-function useDelivery(deployment: Deployment) {
+export interface Drift {
+  exists: boolean;
+  /** The keys that differ, as far as the node can name them. */
+  keys: string[];
+}
+
+/** Follows the delivery until it is complete. The drift is known only for the current deployment. */
+export function useDelivery(deployment: Deployment, every = REFRESH) {
   const api = useApi();
   const { prefix, id, current } = deployment;
-  // Verifying reads all keys of the prefix, so it happens once each time that the timeline is loaded.
-  const verified = useRef<{ deployment: Deployment; drifted: boolean }>(undefined);
+  // Verifying reads all keys of the prefix, so it happens once each time that the deployment is loaded.
+  const verified = useRef<{ deployment: Deployment; drift: Drift | undefined }>(undefined);
   const isDue = current && verified.current?.deployment !== deployment;
   const resource = useResource(idOf(deployment), async (signal) => {
     const query = { id, verify: isDue || undefined };
     const delivery: Delivery = await api.json(keyRoute(prefix, "_delivery"), { query, signal });
-    if (isDue) verified.current = { deployment, drifted: delivery.drifted === true };
-    return { groups: groupsOf(delivery), drifted: delivery.current === id && verified.current?.drifted === true };
+    if (isDue) verified.current = { deployment, drift: driftOf(delivery) };
+    return { groups: groupsOf(delivery), drift: delivery.current === id ? verified.current?.drift : undefined };
   });
-  const isPending = isDue || resource.data?.groups.some(({ lacking }) => lacking.length > 0);
-  useRefresh({ ...resource, reload: () => isPending && resource.reload() }, REFRESH);
+  const { data, loading, error, reload } = resource;
+  const mustVerify = isDue && !loading && error === undefined;
+  useEffect(() => {
+    if (mustVerify) reload();
+  }, [mustVerify, reload]);
+  const isPending = data?.groups.some(({ lacking }) => lacking.length > 0);
+  useRefresh({ ...resource, reload: () => isPending && reload() }, every);
   return resource;
 }
 
-const Tally = ({ title, total, lacking }: Group) => (
+const driftOf = ({ drifted, drifted_keys = [] }: Delivery): Drift | undefined =>
+  typeof drifted === "boolean" ? { exists: drifted, keys: drifted_keys } : undefined;
+
+export const Tally = ({ title, total, lacking }: Group) => (
   <span class={lacking.length === 0 ? "badge good" : "badge warn"}>
     <Name>{title}</Name>: {(total - lacking.length).toLocaleString("en")} of {total.toLocaleString("en")}
   </span>
@@ -48,14 +64,14 @@ export function DeliverySummary(props: { deployment: Deployment; onRestore: (() 
   const others = lacking.length > NAMED ? ` and ${count(lacking.length - NAMED, "other")}` : "";
   return (
     <>
-      <p class="row delivery">
+      <p class={isUnchecked(props.deployment) ? "row delivery unchecked" : "row delivery"}>
         <span class="soft">Delivery</span>
         {data.groups.map((group) => (
           <Tally key={group.title} {...group} />
         ))}
         {lacking.length > 0 && <Name>{`Not confirmed by ${lacking.slice(0, NAMED).join(", ")}${others}`}</Name>}
       </p>
-      {data.drifted && (
+      {data.drift?.exists && (
         <p class="advice">
           {DRIFTED}{" "}
           {props.onRestore && (
@@ -79,7 +95,20 @@ export function DeliveryDialog({ deployment, onClose }: { deployment: Deployment
       <p class="soft">A node or edge counts once it has confirmed this deployment or a later one.</p>
       <Failure error={error} />
       {data === undefined && error === undefined && <Loading />}
-      {data?.drifted && <p class="advice">{DRIFTED}</p>}
+      {data?.drift?.exists && (
+        <div class="advice">
+          {DRIFTED}
+          <ShortList
+            items={data.drift.keys}
+            noun="key"
+            row={(key) => (
+              <li key={key}>
+                <KeyLink path={key} />
+              </li>
+            )}
+          />
+        </div>
+      )}
       {data?.groups.map((group) => (
         <div key={group.title} class="delivery-group">
           <Tally {...group} />

@@ -1,6 +1,8 @@
 // The entry of a deployment.
+
 import { isWithin } from "../api/client";
 import type { Deployment, RecentVersion } from "../api/types";
+import { Commit, State } from "../deployments/state";
 import { may } from "../identity";
 import { useApi, usePage } from "../ui/context";
 import { Command, count, Failure, Name } from "../ui/parts";
@@ -12,13 +14,6 @@ import { idOf, keysOf } from "./entries";
 import { Byline, KeyLink, ShortList, type View, WhenVisible } from "./parts";
 import { OwnVersion } from "./writes_entry";
 
-const STATES: Record<Deployment["state"], [tone: string, title: string]> = {
-  applied: ["good", "applied"],
-  checking: ["warn", "checking"],
-  failed: ["bad", "check failed"],
-  undone: ["", "undone"],
-};
-
 interface Props {
   deployment: Deployment;
   /** Those of its writes that the timeline has loaded. */
@@ -28,8 +23,8 @@ interface Props {
 
 export function DeploymentEntry({ deployment, versions, view }: Props) {
   const { identity } = usePage();
-  const { prefix, message, state, current } = deployment;
-  const [tone, title] = STATES[state];
+  const { prefix, message, state, current, intent } = deployment;
+  const hasChanges = keysOf(deployment) > 0 || Boolean(intent?.schemas?.length);
   const mayWrite = may(identity, "write", prefix);
   const reverse = (reversal: Reversal) => view.open({ kind: "reversal", reversal, deployment });
   const own = versions.find(({ key }) => key === view.path);
@@ -39,15 +34,15 @@ export function DeploymentEntry({ deployment, versions, view }: Props) {
         <h2>
           <Name>{message || "Deployment without a message"}</Name>
         </h2>
-        <span class={`badge ${tone}`}>{title}</span>
+        <State deployment={deployment} />
         {current && <span class="badge">current</span>}
         <div class="row end">
-          {mayWrite && !current && (
+          {mayWrite && !current && intent?.kind !== "commit" && (
             <button type="button" onClick={() => reverse("restore")}>
               Return to this…
             </button>
           )}
-          {mayWrite && state !== "undone" && keysOf(deployment) > 0 && (
+          {mayWrite && state !== "undone" && hasChanges && (
             <button type="button" onClick={() => reverse("undo")}>
               Roll back…
             </button>
@@ -78,6 +73,7 @@ export function DeploymentEntry({ deployment, versions, view }: Props) {
 
 function Facts({ deployment }: { deployment: Deployment }) {
   const { id, prefix, author, author_name, timestamp, commit, undoes, restores } = deployment;
+  const schemas = deployment.intent?.schemas ?? [];
   const counts = (["created", "changed", "deleted"] as const)
     .filter((action) => deployment[action] > 0)
     .map((action) => `${deployment[action].toLocaleString("en")} ${action}`);
@@ -88,11 +84,8 @@ function Facts({ deployment }: { deployment: Deployment }) {
       </span>
       <Byline author={author_name ?? author} at={timestamp} />
       {commit && (
-        <span title={commit}>
-          commit{" "}
-          <code>
-            <Name>{commit.replace(/^([\da-f]{7})[\da-f]{33,}/, "$1")}</Name>
-          </code>
+        <span>
+          commit <Commit commit={commit} />
         </span>
       )}
       {(undoes || restores) && (
@@ -101,6 +94,7 @@ function Facts({ deployment }: { deployment: Deployment }) {
         </span>
       )}
       <span>{counts.join(", ") || "no keys changed"}</span>
+      {schemas.length > 0 && <Name>{`schemas of ${schemas.join(", ")}`}</Name>}
     </p>
   );
 }

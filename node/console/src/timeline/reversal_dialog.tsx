@@ -1,7 +1,9 @@
 // Rolling a deployment back, or returning to one: the preview and the confirmation.
+
 import { useState } from "preact/hooks";
 import { type Api, ApiError, keyRoute } from "../api/client";
 import type { Deployment } from "../api/types";
+import { isUnchecked } from "../deployments/state";
 import { usePage } from "../ui/context";
 import { Dialog } from "../ui/dialog";
 import { Command, count, Failure, Loading, Name } from "../ui/parts";
@@ -50,6 +52,12 @@ export function ReversalDialog(props: Props) {
         </code>
       </p>
       <p>{WORDS[reversal].effect} This is a new deployment, which the node writes whole or not at all.</p>
+      {reversal === "undo" && Boolean(deployment.intent?.schemas?.length) && (
+        <p>Its schemas are reverted too, unless they have changed since or you may not change them.</p>
+      )}
+      {reversal === "restore" && isUnchecked(deployment) && (
+        <p class="advice">These values have not passed their check.</p>
+      )}
       <Failure error={error}>{error && <p>{adviceOn(error)}</p>}</Failure>
       {plan === undefined && error === undefined && <Loading />}
       {plan !== undefined && <Preview plan={plan} />}

@@ -1,8 +1,10 @@
 // The requests of a rollback and of its preview, and the commands that do the same.
+
 import { type Api, ApiError, type Call, keyRoute } from "../api/client";
 import type { RollbackItem, RollbackPage } from "../api/types";
 import { curlPages, kvs, type Option, STRICT, shell } from "../commands";
 import type { Identity } from "../identity";
+import { hasHidden } from "../keys/subtree";
 import { pause } from "../ui/pause";
 
 export interface Target {
@@ -22,6 +24,8 @@ export interface Report {
   rollback: Required<Rollback>;
   actions: Partial<Record<RollbackItem["action"], { total: number; first: RollbackItem[] }>>;
   warnings: string[];
+  /** Whether keys were left out because the user may not read them; `undefined` if that is not known. */
+  hidden?: boolean | undefined;
 }
 
 const LISTED = 100;
@@ -54,7 +58,9 @@ export async function requestRollback(
     onProgress(report);
     after = page.next;
   } while (typeof after === "string");
-  return report;
+  // This comes last, since a rollback of metadata can hide or reveal keys. Its failure must not discard the report.
+  const hidden = await hasHidden(api, rollback.path, signal).catch(() => undefined);
+  return { ...report, hidden };
 }
 
 async function requestPage(api: Api, path: string, call: Call & { signal: AbortSignal }): Promise<RollbackPage> {

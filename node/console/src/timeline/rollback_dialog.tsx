@@ -99,8 +99,12 @@ export function RollbackDialog({ path, initial, onClose, onChange, onUndo }: Pro
 function Result({ report, onClose, onUndo }: { report: Report } & Pick<Props, "onClose" | "onUndo">) {
   const { until, metadata } = report.rollback;
   const left = totalOf(report, ["unknown", "refused", "changed"]);
+  const except = [left > 0 && count(left, "key"), report.hidden && "keys that you may not read"].filter(Boolean);
   return (
-    <Dialog title={left === 0 ? "Rolled back" : `Rolled back, except for ${count(left, "key")}`} onClose={onClose}>
+    <Dialog
+      title={except.length === 0 ? "Rolled back" : `Rolled back, except for ${except.join(" and ")}`}
+      onClose={onClose}
+    >
       <RollbackReport report={report} isDone />
       <p>A rollback to {formatMoment(until)} undoes this one, and all other changes here since then.</p>
       <button type="button" onClick={() => onUndo({ to: until, metadata })}>

@@ -1,5 +1,7 @@
 // What a rollback will do or has done, grouped by action.
+
 import type { RollbackItem } from "../api/types";
+import { HiddenAdvice } from "../keys/hidden";
 import { count, Name } from "../ui/parts";
 import type { Report } from "./rollback";
 
@@ -16,7 +18,7 @@ const ACTIONS: [action: RollbackItem["action"], planned: string, done?: string][
 /** Longer lists begin closed, so that all totals are in view. */
 const OPEN_UP_TO = 10;
 
-export function RollbackReport({ report: { actions, warnings }, isDone }: { report: Report; isDone: boolean }) {
+export function RollbackReport({ report: { actions, warnings, hidden }, isDone }: { report: Report; isDone: boolean }) {
   return (
     <div class="rollback-report">
       {warnings.map((warning) => (
@@ -24,6 +26,7 @@ export function RollbackReport({ report: { actions, warnings }, isDone }: { repo
           Warning: {warning}
         </p>
       ))}
+      <HiddenAdvice exist={hidden} effect={isDone ? "were not rolled back" : "will not be rolled back"} />
       {ACTIONS.map(([action, planned, done = planned]) => {
         const { total = 0, first = [] } = actions[action] ?? {};
         if (total === 0) return null;

@@ -137,7 +137,8 @@ export function Copy({ text, label = "Copy" }: { text: string; label?: string })
 }
 
 export interface CommandLines {
-  curl: string;
+  /** Left out if the work is more than requests. */
+  curl?: string;
   /** Left out if `kvs` has no command that does the same. */
   kvs?: string;
 }

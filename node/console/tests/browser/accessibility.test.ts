@@ -34,6 +34,7 @@ const PAGES: [hash: string, button?: string][] = [
   ["#/keys/shop?tab=timeline"],
   ["#/keys/shop?tab=timeline", "Compare"],
   ["#/keys/shop?tab=timeline", "Roll back to before"],
+  ["#/deployments"],
   ["#/conflicts"],
   ["#/edges"],
   ["#/accounts"],

@@ -76,3 +76,20 @@ test.each([
   }
   await close(page);
 });
+
+test("a rollback to a time reports unreadable keys in its preview and its result", async () => {
+  for (const name of ["closed", "open"]) node.kvs("put", `back/${name}`, "1");
+  node.kvs("chmod", "cdwrcdwrcdwr", "back");
+  node.kvs("chmod", "cdwr--------", "back/closed");
+  for (const name of ["open", "closed"]) node.kvs("put", `back/${name}`, "2");
+  node.kvs("user", "create", "bob", "--scope", "read", "--scope", "write", "--scope", "delete");
+  const page = await open(node, "#/keys/back?tab=timeline", { token: node.kvs("token", "create", "--user", "bob") });
+  await page.getByRole("button", { name: "Roll back to before" }).first().click();
+  const dialog = page.getByRole("dialog");
+  await dialog.getByText("To change back").waitFor();
+  expect(await dialog.textContent()).toContain("also has keys that you may not read. They will not be rolled back.");
+  await dialog.getByRole("button", { name: "Roll back 1 key" }).click();
+  await dialog.getByRole("heading", { name: "Rolled back, except for keys that you may not read" }).waitFor();
+  expect([node.kvs("get", "back/open"), node.kvs("get", "back/closed")]).toEqual(["1", "2"]);
+  await close(page);
+});

@@ -128,6 +128,9 @@ test("behind kvs ui, commands name the node, also if it authenticates nobody", a
     const page = await open({ ...own, url }, "#/keys/shop", { token });
     await page.getByRole("button", { name: "Show the command" }).click();
     await page.getByText(`kvs ls -l shop --server unix:${own.folder}/data/admin.sock`).waitFor();
+    const direct = await open(own, "#/keys");
+    expect(await page.locator(".store").textContent()).toBe(await direct.locator(".store").textContent());
+    await close(direct);
     await close(page);
     expect((await fetch(`${url}/console`, { redirect: "manual" })).status).toBe(302);
   } finally {
