@@ -43,7 +43,7 @@ jobs:
           curl -fsS -H "Authorization: Bearer $ACTIONS_ID_TOKEN_REQUEST_TOKEN" \
             "$ACTIONS_ID_TOKEN_REQUEST_URL&audience=kvs" | jq -er .value >"$RUNNER_TEMP/identity"
       - name: Plan
-        run: kvs plan config --token-file "$RUNNER_TEMP/identity"
+        run: kvs plan config --markdown --token-file "$RUNNER_TEMP/identity" | tee -a "$GITHUB_STEP_SUMMARY"
 
   apply:
     if: github.event_name == 'push'

@@ -24,9 +24,9 @@ use clap::{Parser, Subcommand};
 use clap_complete::Shell;
 use kvs_cli::{
     CommandResult, RunBlocking as _, accounts, background, bench, config, conflicts, copy, delete,
-    deploy, diff, edit, env, erase, export, failure, get, history, import, list, member, metadata,
-    output, put, render, retention, rollback, schema, session, site, status, systemd, token, ui,
-    watch,
+    deploy, diff, edit, env, erase, export, failure, get, grep, history, import, list, member,
+    metadata, output, put, render, retention, rollback, schema, session, site, status, systemd,
+    token, ui, watch,
 };
 use kvs_system::config::Environment;
 
@@ -81,6 +81,8 @@ enum Command {
     #[command(visible_alias = "list", aliases = ["dir", "keys"])]
     Ls(list::Ls),
     Tree(list::Tree),
+    #[command(alias = "search")]
+    Grep(grep::Grep),
     #[command(aliases = ["follow", "tail"])]
     Watch(watch::Watch),
     Env(env::Env),
@@ -187,6 +189,7 @@ impl Command {
             Self::Ui(ui) => ui.run_blocking(&environment),
             Self::Erase(erase) => erase.run_blocking(&environment),
             Self::History(history) => history.run_blocking(&environment),
+            Self::Grep(grep) => grep.run_blocking(&environment),
             Self::Diff(diff) => diff.run_blocking(&environment),
             Self::Conflicts(conflicts) => conflicts.run_blocking(&environment),
             Self::Restore(restore) => restore.run_blocking(&environment),

@@ -1,9 +1,8 @@
-# `kvs apply config` makes these prefixes equal to their folders, one after the other.
+# `kvs apply config` makes these prefixes equal to their layers, one after the other.
 stages:
-  - {prefix: shop/canary, from: [base, canary]}
-  - {prefix: shop/main, from: [base]}
+  - {name: canary, prefix: shop/canary, from: [base, canary]}
+  - {name: main, prefix: shop/main, from: [base]}
+merge: true # cart.yaml becomes JSON in the key cart, and later layers override its fields
 schemas:
   cart: cart.schema.json
-retention: 30d
-read:
-  parse: true # cart.yaml becomes JSON in the key cart
+ignore: ["*.md"]

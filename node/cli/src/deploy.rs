@@ -1,8 +1,9 @@
 //! `kvs plan` and `kvs apply`.
 //!
-//! 1. `source` reads the files and their `manifest` into a `target`, and `state` reads what the node has.
-//! 2. `plan` finds the differences, and `refusals` the reasons against them, both without I/O. `review` adds those of the
-//!    node, of `commits` and of the `access` to keys.
+//! 1. `source` turns a folder and its `manifest` into a `target`: `reader` reads the files, and `layers` combines them.
+//!    `state` reads what the node has.
+//! 2. `plan` finds the differences, and `refusals` the reasons against them, both without I/O. `review` adds `violations` of
+//!    schemas, and the reasons of the node, of `commits` and of the `access` to keys.
 //! 3. `schedule` decides what each stage needs. `rollout` writes the `stage`, waits for its `delivery`, runs the `check`, and
 //!    undoes all stages if that fails.
 //!
@@ -17,13 +18,17 @@ mod delivery;
 mod exit;
 mod git;
 mod interruption;
+mod layers;
 mod lookup;
 mod manifest;
+mod markdown;
+mod offline;
 mod older_nodes;
 mod plan;
 mod plan_file;
 mod plan_output;
 mod progress;
+mod reader;
 mod records;
 mod refusals;
 mod revert;
@@ -37,6 +42,7 @@ mod state;
 mod status;
 mod target;
 mod unmatched;
+mod violations;
 mod writer;
 
 use std::path::{Path, PathBuf};
@@ -52,12 +58,13 @@ pub(crate) use self::delivery::WaitOptions;
 use self::git::Git;
 use self::interruption::Interruption;
 pub(crate) use self::lookup::is_id;
+use self::plan_output::Form;
 pub use self::records::Deployments;
 use self::refusals::Allowed;
 pub(crate) use self::revert::Revert;
 use self::review::{Origin, Review};
 use self::rollout::Rollout;
-use self::source::SourceOptions;
+use self::source::{Purpose, SourceOptions};
 use self::state::Caller;
 pub(crate) use self::state::values;
 use self::target::Target;
@@ -75,10 +82,25 @@ use crate::{CommandResult, Failure, output, terminal};
 Examples:
   kvs plan config --under shop
   kvs plan config --no-values --exit-code     the stages of config/kvs-apply.yaml
-  kvs plan config --out reviewed.plan         for `kvs apply reviewed.plan`")]
+  kvs plan config --out reviewed.plan         for `kvs apply reviewed.plan`
+  kvs plan config --offline --stage prod      the merged values, without a node")]
+#[expect(clippy::struct_excessive_bools, reason = "each is an option of the command")]
 pub struct Plan {
     /// Folder or file with the values
-    folder: PathBuf,
+    #[arg(required_unless_present = "manifest_schema")]
+    folder: Option<PathBuf>,
+
+    /// Ask no node: check the files against the schemas of their manifest, and print the values of each stage
+    #[arg(long, conflicts_with_all = ["exit_code", "out", "markdown"])]
+    offline: bool,
+
+    /// Print the plan as Markdown, for a pull request
+    #[arg(long, conflicts_with = "json")]
+    markdown: bool,
+
+    /// Print the JSON Schema of kvs-apply.yaml, for editors
+    #[arg(long, conflicts_with = "folder")]
+    manifest_schema: bool,
 
     /// Exit with 4 if there are differences
     #[arg(long)]
@@ -101,6 +123,7 @@ pub struct Plan {
 Examples:
   kvs apply config --under shop -m 'Larger carts'
   kvs apply config --yes --check ./healthy --for 10m
+  kvs apply config --stage prod --yes
   kvs apply reviewed.plan --yes --wait=90%
 
 Exit codes: 0 success, 1 refused, 2 wrong usage, 3 no node at the address, 5 written but not confirmed at --timeout, \
@@ -144,12 +167,36 @@ struct Common {
 
 impl Plan {
     pub async fn run(self, environment: &Environment) -> CommandResult {
-        let (target, origin) = self.common.read(&self.folder)?;
+        let (Some(folder), common) = (&self.folder, &self.common) else {
+            return output::bytes(manifest::SCHEMA.as_bytes());
+        };
+        if self.offline {
+            let (target, _) = common.read(folder, Purpose::Validation)?;
+            return offline::run(
+                &target,
+                common.allowed,
+                common.reveal.reveal(),
+                common.remote.json,
+            );
+        }
+        let result = self.compare(folder, environment).await;
+        if self.markdown
+            && let Err(Failure::Reason { text, .. }) = &result
+        {
+            output::even_if_closed(output::line(markdown::failure(text)))?;
+        }
+        result
+    }
+
+    async fn compare(&self, folder: &Path, environment: &Environment) -> CommandResult {
+        let (target, origin) = self.common.read(folder, Purpose::Deployment)?;
         let client = self.common.remote.fixed_client(environment).await?;
         let review = self.common.review(&client, (&target, &origin), None).await?;
         let states = review.read_states().await?;
         let plans = review.plans(&states);
-        self.common.print(&client, &plans).await?;
+        self.common
+            .print(&client, &plans, if self.markdown { Form::Markdown } else { Form::Text })
+            .await?;
         review.approve(&plans, None).await?;
         if let Some(file) = &self.out {
             plan_file::write(file, &target, &plans, &review.stages_to_record(&plans).await?)?;
@@ -162,13 +209,13 @@ impl Plan {
 impl Apply {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let (check, remote) = (self.check.check()?, &self.common.remote);
-        let (target, origin) = self.common.read(&self.folder)?;
+        let (target, origin) = self.common.read(&self.folder, Purpose::Deployment)?;
         let message = self.message.as_deref().or(target.subject.as_deref()).unwrap_or_default();
         let client = remote.fixed_client(environment).await?;
         let review = self.common.review(&client, (&target, &origin), Some(message)).await?;
         let states = review.read_states().await?;
         let plans = &review.plans(&states);
-        self.common.print(&client, plans).await?;
+        self.common.print(&client, plans, Form::Text).await?;
         review.approve(plans, check.as_ref().zip(Some(self.wait.timeout.into()))).await?;
         if !plans.iter().all(plan::Plan::is_empty) {
             terminal::confirm(self.yes, "Apply?")?;
@@ -196,10 +243,10 @@ impl Apply {
 }
 
 impl Common {
-    fn read(&self, path: &Path) -> Result<(Target, Origin), Failure> {
+    fn read(&self, path: &Path, purpose: Purpose) -> Result<(Target, Origin), Failure> {
         if !plan_file::is_at(path) {
             let git = Git::find(path);
-            return Ok((self.source.read(path, &git)?, Origin::Files(git)));
+            return Ok((self.source.read(path, &git, purpose)?, Origin::Files(git)));
         }
         if self.source.is_given() {
             return Err(Failure::usage(
@@ -228,9 +275,8 @@ impl Common {
         })
     }
 
-    async fn print(&self, client: &Client, plans: &[plan::Plan<'_>]) -> CommandResult {
-        output::even_if_closed(
-            plan_output::print(client, plans, self.reveal.reveal(), self.remote.json).await,
-        )
+    async fn print(&self, client: &Client, plans: &[plan::Plan<'_>], form: Form) -> CommandResult {
+        let form = if self.remote.json { Form::Json } else { form };
+        output::even_if_closed(plan_output::print(client, plans, self.reveal.reveal(), form).await)
     }
 }

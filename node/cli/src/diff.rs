@@ -11,7 +11,7 @@ use serde::Serialize;
 use similar::TextDiff;
 
 use crate::deploy::{self, KeyChange, RevealOptions};
-use crate::difference::{Reveal, is_same};
+use crate::difference::{MAX_ALIGNMENT, Reveal, is_same};
 use crate::history::version_or_previous;
 use crate::id_prefix::IdPrefix;
 use crate::past::{self, Time};
@@ -192,7 +192,7 @@ async fn read(client: &Client, key: &str) -> Result<Stored, Failure> {
 }
 
 fn print_diff(before: &DiffSide, after: &DiffSide) -> CommandResult {
-    let diff = TextDiff::from_lines(&before.text, &after.text);
+    let diff = TextDiff::configure().timeout(MAX_ALIGNMENT).diff_lines(&before.text, &after.text);
     let diff = diff.unified_diff().header(&before.name, &after.name).to_string();
     let diff = if output::is_terminal() { escaped_lines(&diff).to_string() } else { diff };
     output::bytes(diff.as_bytes())

@@ -4,6 +4,7 @@
 
 mod excerpts;
 mod fields;
+mod search;
 mod secrets;
 #[cfg(test)]
 mod tests;
@@ -13,7 +14,7 @@ use std::hash::Hash;
 use std::time::{Duration, Instant};
 
 use kvs_client::{JSON_CONTENT_TYPE, Value};
-use kvs_formats::import::Syntax;
+use kvs_formats::import::{Syntax, quoted};
 use kvs_system::text::escaped;
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -21,13 +22,14 @@ use similar::Algorithm;
 use similar::algorithms::{Capture, Replace, diff_slices_deadline};
 
 use self::fields::Node;
+pub use self::search::{Match, Needle};
 pub use self::secrets::{Reveal, looks_secret};
 use crate::format::{excerpt, readable};
 
 /// The most changes that are listed for one value.
 const MAX_CHANGES: usize = 50;
 /// After this time, lines and elements are paired by position. The result is then still true, but longer.
-const MAX_ALIGNMENT: Duration = Duration::from_millis(200);
+pub(crate) const MAX_ALIGNMENT: Duration = Duration::from_millis(200);
 /// The bytes that the aliases of YAML may add. A document that needs more is compared by line.
 const MAX_EXPANSION: usize = 4 << 20;
 const HIDDEN: &str = "(hidden)";
@@ -143,9 +145,43 @@ pub fn summary(key: &str, value: &Value, reveal: Reveal) -> String {
     if let Some(json) = to_json(value, syntax(value)) {
         return excerpts::start(&Node::parse(&json).show(reveal));
     }
-    let text = text(value).unwrap_or_default();
-    let has_secret = text.lines().any(|line| reveal.in_line(line) == Reveal::Nothing);
-    if has_secret { HIDDEN.to_owned() } else { excerpt(value) }
+    if hides(text(value).unwrap_or_default(), reveal) { HIDDEN.to_owned() } else { excerpt(value) }
+}
+
+/// A complete value without what must not be revealed. Unlike the other results here, it is not escaped.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Shown {
+    Data(Box<RawValue>),
+    Text(String),
+}
+
+pub fn whole(key: &str, value: &Value, reveal: Reveal) -> Shown {
+    let reveal = reveal.within(key);
+    let json = to_json(
+        value,
+        syntax(value).filter(|syntax| *syntax == Syntax::Json || reveal != Reveal::All),
+    );
+    let masked = json.map(|json| Node::parse(&json).show_with(reveal, &quoted(HIDDEN)));
+    match (masked.and_then(|json| RawValue::from_string(json).ok()), text(value)) {
+        (Some(json), _) => Shown::Data(json),
+        (None, Some(text)) if !hides(text, reveal) => Shown::Text(text.to_owned()),
+        (None, _) => Shown::Text(summary(key, value, reveal)),
+    }
+}
+
+impl fmt::Display for Shown {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Data(json) => f.write_str(&kvs_types::json::pretty(json.get())),
+            Self::Text(text) => f.write_str(text),
+        }
+    }
+}
+
+/// A secret can span lines, and the name that shows it can be on another line.
+fn hides(text: &str, reveal: Reveal) -> bool {
+    text.lines().any(|line| reveal.in_line(line) == Reveal::Nothing)
 }
 
 fn syntax(value: &Value) -> Option<Syntax> {
@@ -188,9 +224,7 @@ impl Comparison {
     }
 
     fn lines(&mut self, old: &str, new: &str, reveal: Reveal) {
-        // A secret can span lines, and the name that shows it can be on a line that has not changed.
-        let has_secret =
-            old.lines().chain(new.lines()).any(|line| reveal.in_line(line) == Reveal::Nothing);
+        let has_secret = hides(old, reveal) || hides(new, reveal);
         let [old, new] = [old, new].map(|text| text.lines().collect::<Vec<_>>());
         for [old, new] in self.unequal_pairs(&old, &new) {
             self.difference.add(|| {

@@ -7,7 +7,6 @@ use std::process::ExitCode;
 
 use kvs_client::{ClientError, ErrorCode, OUTCOME_UNKNOWN, Problem, Secret, UNAVAILABLE};
 use kvs_system::config::{Environment, LoadError};
-use kvs_system::text::escaped_lines;
 use kvs_types::causes::with_root_cause;
 
 use crate::local_nodes::{self, LocalNodes};
@@ -79,7 +78,7 @@ impl Failure {
     pub fn report(self) -> ExitCode {
         if let Self::Reason { text, .. } = &self {
             // If standard error is closed, the exit code must do.
-            let _ = writeln!(io::stderr(), "kvs: {}", escaped_lines(text));
+            let _ = writeln!(io::stderr(), "kvs: {}", crate::output::inert(text));
         }
         self.code().into()
     }

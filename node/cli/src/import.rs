@@ -2,10 +2,12 @@
 
 mod batches;
 pub(crate) mod boundary;
+pub(crate) mod caveat;
 mod default_ttl;
 mod files;
 pub mod folder;
 mod journal;
+mod layer;
 mod reading;
 mod sender;
 mod source;

@@ -28,6 +28,7 @@ pub mod diff;
 pub mod edit;
 pub mod erase;
 pub mod get;
+pub mod grep;
 pub mod history;
 pub mod list;
 pub mod metadata;

@@ -18,11 +18,37 @@ pub fn line(text: impl fmt::Display) -> CommandResult {
 }
 
 pub fn json(value: &impl Serialize) -> CommandResult {
-    let mut line = serde_json::to_vec(value)?;
+    bytes(json_line(value)?.as_bytes())
+}
+
+fn json_line(value: &impl Serialize) -> serde_json::Result<String> {
     // Stored JSON is copied as it is. Its line breaks are between tokens, since strings have them escaped.
-    line.retain(|byte| !matches!(byte, b'\n' | b'\r'));
-    line.push(b'\n');
-    bytes(&line)
+    Ok(serde_json::to_string(value)?.replace(['\n', '\r'], "") + "\n")
+}
+
+/// As [`line`], for a report that quotes users and ends up in the log of a pipeline.
+pub fn report(text: impl fmt::Display) -> CommandResult {
+    line(inert(&text.to_string()))
+}
+
+/// As [`json`], for such a report. Programs read the same strings from it.
+pub fn report_json(value: &impl Serialize) -> CommandResult {
+    bytes(without_markers(&json_line(value)?).as_bytes())
+}
+
+/// Escapes what a terminal or a pipeline would execute. The runner of GitHub Actions takes a line that begins with `::`
+/// for a command (see its `ActionCommand.cs`).
+pub(crate) fn inert(text: &str) -> String {
+    let text = without_markers(&escaped_lines(text).to_string());
+    let line = |line: &str| {
+        line.replacen(':', r"\u003a", usize::from(line.trim_start().starts_with("::")))
+    };
+    text.split_inclusive('\n').map(line).collect()
+}
+
+/// GitHub Actions and Azure Pipelines find these commands anywhere in a line.
+fn without_markers(text: &str) -> String {
+    text.replace("##[", r"##\u005b").replace("##vso[", r"##vso\u005b")
 }
 
 /// Prints one JSON object a line, or else a table with a row for each item.
@@ -33,7 +59,7 @@ pub fn list<T: Serialize, const N: usize>(
     row: impl Fn(&T) -> [String; N],
 ) -> CommandResult {
     if is_json {
-        return items.iter().try_for_each(json);
+        return items.iter().try_for_each(report_json);
     }
     let mut table = Table::new(heading);
     table.rows.extend(items.iter().map(|item| row(item).to_vec()));
@@ -57,7 +83,7 @@ pub fn even_if_closed(printed: CommandResult) -> CommandResult {
 
 /// Prints a message to standard error, if that is open.
 pub fn notice(text: impl fmt::Display) {
-    let _ = writeln!(io::stderr().lock(), "kvs: {}", escaped_lines(&text.to_string()));
+    let _ = writeln!(io::stderr().lock(), "kvs: {}", inert(&text.to_string()));
 }
 
 /// Rows of text in aligned columns.
@@ -79,7 +105,7 @@ impl Table {
     }
 
     pub fn print(&self) -> CommandResult {
-        line(self.to_string().trim_end())
+        report(self.to_string().trim_end())
     }
 
     /// Prints and drops the rows so far, so that a long table needs the memory of one page. Columns never become

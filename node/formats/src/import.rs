@@ -3,6 +3,7 @@
 
 mod formats;
 mod keys;
+pub mod layers;
 mod record;
 mod records;
 mod repeats;
@@ -11,8 +12,8 @@ mod steps;
 #[cfg(test)]
 pub use self::formats::read_document;
 pub use self::formats::{
-    Content, Decimal, Entries, Entry, Format, Found, Interrupted, Options, Syntax, check_checkout,
-    members, quoted, repeated_name,
+    Content, Decimal, Entries, Entry, Format, Found, Interrupted, Options, Position, Syntax,
+    check_checkout, is_empty_yaml, members, old_boolean, quoted, repeated_name,
 };
 pub use self::keys::{Keys, Rename};
 pub use self::record::{Effect, Expiry, Record, on_one_line};

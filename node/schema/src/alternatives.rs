@@ -41,13 +41,13 @@ impl Discriminators {
             return Some(violation);
         }
         let (index, errors) = self.nearest(error)?;
-        let Violation { place, reason } = Violation::of(errors.first()?);
+        let Violation { place, reason, member } = Violation::of(errors.first()?);
         let name = alternatives.get(index)?.iter().find_map(|inner| name_of(error, index, inner));
         let name = name.map(|name| format!(", {}", shortened(&name))).unwrap_or_default();
         let number = index + 1;
         let reason =
             format!("{reason} (the nearest alternative of {keyword} is {number} of {count}{name})");
-        Some(Violation { place, reason })
+        Some(Violation { place, reason, member })
     }
 
     /// The index of the nearest alternative, and its errors. Alternatives within it are replaced by their nearest.
@@ -141,7 +141,7 @@ fn unknown_choice(outer: &ValidationError<'_>, alternatives: &[Vec<Error>]) -> O
             .filter(|text| seen.insert(text.clone()))
             .collect();
         let reason = shortened(&format_args!("the value is not one of {}", all.join(", ")));
-        Some(Violation { place: shortened(place), reason })
+        Some(Violation { place: shortened(place), reason, member: None })
     })
 }
 

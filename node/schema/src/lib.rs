@@ -78,6 +78,8 @@ pub struct Violation {
     /// A JSON Pointer.
     pub place: String,
     pub reason: String,
+    /// The member of the map at that place which is missing or not allowed.
+    pub member: Option<String>,
 }
 
 /// Checks a value as a node with these schemas does: against all that apply to its key, the nearest first.
@@ -178,12 +180,12 @@ impl fmt::Debug for Schema {
 
 impl Violation {
     pub fn of_whole(reason: &dyn fmt::Display) -> Self {
-        Self { place: String::new(), reason: shortened(reason) }
+        Self { place: String::new(), reason: shortened(reason), member: None }
     }
 
     /// The form of the API.
     pub fn of_key(self, key: &Key, pattern: &KeyPattern) -> kvs_client::Violation {
-        let Self { place, reason } = self;
+        let Self { place, reason, .. } = self;
         kvs_client::Violation {
             key: key.to_string(),
             pattern: pattern.0.to_string(),
@@ -199,7 +201,7 @@ impl Violation {
         {
             return Self::in_schema(first);
         }
-        Self { place: shortened(error.instance_path()), reason: shortened(error) }
+        Self { place: shortened(error.instance_path()), reason: shortened(error), member: None }
     }
 
     /// Never quotes the value, which may be a secret, while errors end in logs.
@@ -207,6 +209,14 @@ impl Violation {
         Self {
             place: shortened(error.instance_path()),
             reason: shortened(&error.masked_with("the value")),
+            member: match error.kind() {
+                ValidationErrorKind::AdditionalProperties { unexpected }
+                | ValidationErrorKind::UnevaluatedProperties { unexpected } => {
+                    unexpected.first().cloned()
+                }
+                ValidationErrorKind::Required { property } => property.as_str().map(str::to_owned),
+                _ => None,
+            },
         }
     }
 }

@@ -7,7 +7,7 @@ const GROUPS: [(&str, &[&str]); 9] = [
     ("Run a node", &["start", "stop", "restart", "reload", "status", "run"]),
     (
         "Read and write keys",
-        &["get", "put", "edit", "delete", "cp", "mv", "ls", "tree", "stat", "watch", "ui"],
+        &["get", "put", "edit", "delete", "cp", "mv", "ls", "tree", "grep", "stat", "watch", "ui"],
     ),
     ("Deploy configuration", &["plan", "apply", "deployment"]),
     (

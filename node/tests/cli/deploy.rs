@@ -4,10 +4,13 @@ mod checks;
 mod commits;
 mod delivery;
 mod intents;
+mod layers;
 mod modes;
 mod plans;
 mod races;
+mod readers;
 mod records;
+mod reports;
 mod rights;
 
 use assert_cmd::Command;

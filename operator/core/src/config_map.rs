@@ -89,6 +89,12 @@ pub fn is_polled(map: &KvsConfigMap) -> bool {
         || map.spec.adopt
 }
 
+/// A value as programs read it: a JSON string without quotation marks, everything else as it is.
+pub fn content(bytes: &[u8], is_json: bool) -> Vec<u8> {
+    let text = is_json.then(|| serde_json::from_slice::<String>(bytes).ok()).flatten();
+    text.map_or_else(|| bytes.to_vec(), String::into_bytes)
+}
+
 /// What the object has to contain.
 pub fn data(map: &KvsConfigMap, values: &Values) -> Result<Data, ReadyCondition> {
     let items = &map.spec.items;

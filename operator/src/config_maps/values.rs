@@ -6,7 +6,7 @@ use futures_util::TryStreamExt as _;
 use kvs_client::{
     Client, ClientError, PageOptions, Selection, Stored, TreeItem, TreeOptions, Value,
 };
-use kvs_operator_core::config_map::{KeyChanges, Position, Timestamps, Values, check_size};
+use kvs_operator_core::config_map::{self, KeyChanges, Position, Timestamps, Values, check_size};
 use kvs_operator_core::crd::{ConfigSource, KvsConfigMap};
 use kvs_operator_core::ready::ReadyCondition;
 
@@ -119,13 +119,8 @@ fn is_absent(error: &ClientError) -> bool {
     error.problem().is_some_and(|problem| problem.status == 404)
 }
 
-/// A value as programs read it: a JSON string without quotation marks, everything else as it is.
 fn content(value: &Value) -> Vec<u8> {
-    let text = match value {
-        Value::Json(json) => serde_json::from_str::<String>(json.get()).ok(),
-        Value::Bytes { .. } => None,
-    };
-    text.map_or_else(|| value.as_bytes().to_vec(), String::into_bytes)
+    config_map::content(value.as_bytes(), matches!(value, Value::Json(_)))
 }
 
 /// The reverse of [`content`].

@@ -1,1 +1,2 @@
 level: warn
+format: json

@@ -103,7 +103,11 @@ impl<'a> KeyChange<'a> {
     }
 
     pub(crate) fn print(&self, is_json: bool) -> CommandResult {
-        if is_json { output::json(self) } else { self.lines().iter().try_for_each(output::line) }
+        if is_json {
+            output::report_json(self)
+        } else {
+            self.lines().iter().try_for_each(output::report)
+        }
     }
 }
 
@@ -149,9 +153,10 @@ impl Totals {
     }
 
     pub(super) fn print(self, is_json: bool) -> CommandResult {
-        if is_json {
-            return output::json(&self);
-        }
+        if is_json { output::report_json(&self) } else { output::line(self.sentence()) }
+    }
+
+    pub(super) fn sentence(self) -> String {
         let keys = [(self.create, "create"), (self.change, "change"), (self.delete, "delete")];
         let keys = keys
             .iter()
@@ -160,10 +165,6 @@ impl Totals {
         let settings = (self.settings > 0)
             .then(|| format!("{} to set", crate::format::counted(self.settings, "setting")));
         let parts: Vec<String> = keys.chain(settings).collect();
-        output::line(if parts.is_empty() {
-            "No changes.".to_owned()
-        } else {
-            parts.join(", ") + "."
-        })
+        if parts.is_empty() { "No changes.".to_owned() } else { parts.join(", ") + "." }
     }
 }

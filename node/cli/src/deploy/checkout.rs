@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
+use super::reader::path_of;
 use super::{git, review};
 use crate::CommandResult;
+use crate::import::folder::Patterns;
 
 const LINK: &str = "120000";
 const SUBMODULE: &str = "160000";
@@ -19,20 +21,31 @@ struct Entry {
     is_skipped: bool,
 }
 
-/// Checks these files and folders, and the submodules and linked folders in them.
-pub(super) fn require_complete(mut paths: Vec<PathBuf>) -> CommandResult {
+/// Checks the layers of a folder, and the submodules and linked folders in them.
+pub(super) fn require_complete<'a>(
+    root: &Path,
+    layers: impl Iterator<Item = &'a Path>,
+    ignored: &Patterns,
+) -> CommandResult {
+    let mut paths: Vec<_> = layers.map(|layer| (layer, path_of(root, layer))).collect();
     let (mut visited, mut reasons) = (BTreeSet::new(), BTreeSet::new());
-    while let Some(path) = paths.pop() {
+    while let Some((layer, path)) = paths.pop() {
+        let is_ignored = |entry: &Entry| {
+            entry
+                .path
+                .strip_prefix(root)
+                .is_ok_and(|name| ignored.covers(layer, name, entry.mode == SUBMODULE))
+        };
         if !visited.insert(path.canonicalize().unwrap_or_else(|_| path.clone())) {
             continue;
         }
-        for entry in entries(&path) {
+        for entry in entries(&path).into_iter().filter(|entry| !is_ignored(entry)) {
             match entry.fault() {
                 Some(fault) => {
                     reasons.insert(format!("{} {fault}", entry.path.display()));
                 }
                 None if [LINK, SUBMODULE].contains(&entry.mode.as_str()) && entry.path.is_dir() => {
-                    paths.push(entry.path);
+                    paths.push((layer, entry.path));
                 }
                 None => {}
             }

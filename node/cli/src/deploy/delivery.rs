@@ -217,7 +217,16 @@ mod tests {
             reason: None,
         };
         let (nodes, edges) = ((0..nodes[1]).map(node).collect(), (0..edges[1]).map(edge).collect());
-        Delivery { deployment: None, current: None, drifted: None, nodes, edges, now: 0 }
+        Delivery {
+            deployment: None,
+            current: None,
+            drifted: None,
+            drifted_keys: Vec::new(),
+            nodes,
+            edges,
+            now: 0,
+            accepts: None,
+        }
     }
 
     #[test]

@@ -32,6 +32,14 @@ pub(super) enum Order {
     Refused(String),
 }
 
+/// How a file differs from the commit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Standing {
+    Changed,
+    Untracked,
+    Ignored,
+}
+
 impl Git {
     pub(super) fn find(path: &Path) -> Self {
         let folder = folder_of(path);
@@ -64,19 +72,41 @@ impl Git {
         }
     }
 
-    /// The commit that is checked out, with a mark if the files at `path` differ from it.
-    pub(super) fn commit(&self, path: &Path) -> Option<String> {
-        let Self::WorkTree { folder, head } = self else { return None };
+    /// The commit that is checked out, with a mark if the files differ from it.
+    pub(super) fn commit(&self, is_dirty: bool) -> Option<String> {
+        let Self::WorkTree { head, .. } = self else { return None };
+        Some(if is_dirty { format!("{head}{DIRTY}") } else { head.clone() })
+    }
+
+    /// The files at `path` that differ from the commit and are not hidden, relative to their folder.
+    pub(super) fn differences(path: &Path) -> Option<Vec<(PathBuf, Standing)>> {
+        let folder = folder_of(path);
         let name = path.file_name().filter(|_| !path.is_dir()).unwrap_or(OsStr::new("."));
-        // Ignored files are deployed like all others, unless they are hidden.
-        let options =
-            ["status", "--porcelain", "--untracked-files=all", "--ignored", "--"].map(OsStr::new);
+        let options = [
+            "status",
+            "--porcelain",
+            "-z",
+            "--no-renames",
+            "--untracked-files=all",
+            "--ignored",
+            "--",
+        ]
+        .map(OsStr::new);
         let paths =
             [name, OsStr::new(":(exclude,glob)**/.*"), OsStr::new(":(exclude,glob)**/.*/**")];
-        let status = run(folder, options.into_iter().chain(paths));
-        let is_clean =
-            status.is_some_and(|status| status.status.success() && status.stdout.is_empty());
-        Some(if is_clean { head.clone() } else { format!("{head}{DIRTY}") })
+        let status =
+            run(folder, options.into_iter().chain(paths)).filter(|it| it.status.success())?;
+        let above = first_line(&run(folder, ["rev-parse", "--show-prefix"])?.stdout);
+        let file = |line: &str| {
+            let (code, name) = line.split_at_checked(3)?;
+            let standing = match code {
+                "!! " => Standing::Ignored,
+                "?? " => Standing::Untracked,
+                _ => Standing::Changed,
+            };
+            Some((name.strip_prefix(&above).unwrap_or(name).into(), standing))
+        };
+        Some(String::from_utf8_lossy(&status.stdout).split('\0').filter_map(file).collect())
     }
 
     /// The first line of the message of a commit whose files are unchanged.

@@ -1,7 +1,9 @@
 //! The file `kvs-apply.yaml`, which describes the stages and settings of a folder.
 
+mod stages;
+
 use std::collections::BTreeMap;
-use std::path::{Component, Path, PathBuf};
+use std::path::PathBuf;
 
 use kvs_config::Duration;
 use kvs_formats::import::{Decimal, Format, Rename};
@@ -9,10 +11,14 @@ use kvs_types::Key;
 use serde::{Deserialize, Deserializer};
 use serde_saphyr::{Spanned, UserMessageFormatter};
 
-use super::target::{Mode, Retention, name_below, parse_prefix};
-use crate::import::folder::ReadOptions;
+use self::stages::StageFields;
+pub(super) use self::stages::{LayerEntry, StageEntry, select};
+use super::target::{Mode, Retention};
+use crate::import::folder::{Patterns, ReadOptions};
 
 pub(super) const NAME: &str = "kvs-apply.yaml";
+/// The JSON Schema of a manifest, for editors.
+pub(super) const SCHEMA: &str = include_str!("manifest/schema.json");
 /// The shortest retention period that a node accepts.
 const MIN_PERIOD: Duration = Duration::seconds(1);
 
@@ -26,13 +32,12 @@ pub(super) struct Manifest {
     pub(super) retention: Retention,
     pub(super) options: ReadOptions,
     pub(super) keeps_crlf: bool,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct StageEntry {
-    pub(super) prefix: String,
-    /// Folders and files below the folder. Later ones replace the keys of earlier ones.
-    pub(super) from: Vec<PathBuf>,
+    /// Whether layers are merged by field.
+    pub(super) merges: bool,
+    /// Whether `parse: false` says that files are meant to stay as they are.
+    pub(super) wants_files: bool,
+    pub(super) ignored: Patterns,
+    pub(super) verbatim: Patterns,
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -53,14 +58,9 @@ struct Fields {
     #[serde(deserialize_with = "entries")]
     modes: Vec<(Text, Text)>,
     retention: Option<Text>,
+    merge: bool,
+    ignore: Vec<Text>,
     read: ReadFields,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct StageFields {
-    prefix: Text,
-    from: Option<Vec<Text>>,
 }
 
 /// `--follow-links` has no field. A pull request must not be able to read other files of the machine.
@@ -68,12 +68,13 @@ struct StageFields {
 #[serde(default, deny_unknown_fields)]
 struct ReadFields {
     from: Option<Text>,
-    parse: bool,
+    parse: Option<bool>,
     split: bool,
     key: Option<String>,
     decimal: Option<Text>,
     rename: Vec<Text>,
     keep_crlf: bool,
+    verbatim: Vec<Text>,
 }
 
 pub(super) fn parse(text: &str) -> Result<Manifest, Invalid> {
@@ -83,14 +84,19 @@ pub(super) fn parse(text: &str) -> Result<Manifest, Invalid> {
             line: error.location().map_or(1, |location| location.line()),
             reason: without_place(&error.render_with_formatter(&UserMessageFormatter)),
         })?;
-    let Fields { stages, schemas, modes, retention, read } = fields.unwrap_or_default();
+    let Fields { stages, schemas, modes, retention, merge, ignore, read } =
+        fields.unwrap_or_default();
     Ok(Manifest {
-        stages: stage_entries(stages)?,
+        stages: stages::entries(stages, text)?,
         schemas: by_name(&schemas, |file| Ok(file.into()))?,
         modes: modes_by_key(&modes)?,
         retention: retention
             .map_or(Ok(Retention::Default), |text| convert(&text, parse_retention))?,
         keeps_crlf: read.keep_crlf,
+        merges: merge,
+        wants_files: read.parse == Some(false),
+        ignored: patterns(&ignore)?,
+        verbatim: patterns(&read.verbatim)?,
         options: read.into_options()?,
     })
 }
@@ -99,26 +105,11 @@ fn without_place(message: &str) -> String {
     message.rsplit_once(" at line ").map_or(message, |(reason, _)| reason).to_owned()
 }
 
-fn stage_entries(stages: Vec<StageFields>) -> Result<Vec<StageEntry>, Invalid> {
-    let mut entries: Vec<StageEntry> = Vec::new();
-    for StageFields { prefix, from } in stages {
-        let prefix = convert(&prefix, |text| {
-            let prefix = parse_prefix(text)?;
-            let overlaps = |other: &&String| {
-                name_below(other, &prefix).or(name_below(&prefix, other)).is_some()
-            };
-            match entries.iter().map(|entry| &entry.prefix).find(overlaps) {
-                Some(other) => Err(format!(
-                    "it overlaps the stage {other}, and each key can belong to only one"
-                )),
-                None => Ok(prefix),
-            }
-        })?;
-        let from = from.map(|paths| paths.iter().map(|path| convert(path, parse_path)).collect());
-        entries
-            .push(StageEntry { prefix, from: from.unwrap_or_else(|| Ok(vec![PathBuf::new()]))? });
-    }
-    Ok(entries)
+fn patterns(lines: &[Text]) -> Result<Patterns, Invalid> {
+    Patterns::new(lines.iter().map(|line| line.value.as_str())).map_err(|reason| {
+        let wrong = lines.iter().find_map(|line| convert(line, |text| Patterns::new([text])).err());
+        wrong.unwrap_or(Invalid { line: 1, reason })
+    })
 }
 
 fn modes_by_key(modes: &[(Text, Text)]) -> Result<BTreeMap<String, Mode>, Invalid> {
@@ -151,7 +142,7 @@ impl ReadFields {
         let rename = |text: &str| text.parse::<Rename>().map_err(|error| error.to_string());
         Ok(ReadOptions {
             from: self.from.map(|text| convert(&text, format)).transpose()?,
-            parse: self.parse,
+            parse: self.parse == Some(true),
             split: self.split,
             key: self.key,
             decimal: self.decimal.map(|text| convert(&text, decimal)).transpose()?,
@@ -178,14 +169,6 @@ fn parse_name(text: &str) -> Result<String, String> {
         "." => Ok(String::new()),
         name => Key::client(name).map(|_| name.to_owned()).map_err(|error| error.to_string()),
     }
-}
-
-fn parse_path(text: &str) -> Result<PathBuf, String> {
-    let parts = Path::new(text).components().filter(|part| *part != Component::CurDir);
-    let is_below = parts.clone().all(|part| matches!(part, Component::Normal(_)));
-    is_below
-        .then(|| parts.collect())
-        .ok_or_else(|| format!("write a path below the folder of {NAME}"))
 }
 
 fn parse_retention(text: &str) -> Result<Retention, String> {
@@ -230,7 +213,8 @@ mod tests {
         let manifest = parse(text).unwrap();
         let entry = |prefix: &str, from: &[&str]| StageEntry {
             prefix: prefix.into(),
-            from: from.iter().map(PathBuf::from).collect(),
+            name: None,
+            from: from.iter().map(|path| LayerEntry { path: path.into(), alias: None }).collect(),
         };
         assert_eq!(manifest.stages, [entry("a/b", &["base", ""]), entry("a/bc", &[""])]);
         assert_eq!(manifest.schemas.keys().collect::<Vec<_>>(), ["", "*/x"]);
@@ -248,6 +232,10 @@ mod tests {
             ("stages: [{prefix: a/b},\n  {prefix: a}]", "overlaps"),
             ("stages:\n- {prefix: a, from: [../b]}", "below the folder"),
             ("\nretention: 30", "30d"),
+            ("stages: [{name: a, prefix: a},\n  {name: a, prefix: b}]", "another stage"),
+            ("stages:\n- {prefix: a, from: [{path: b, sa: c}]}", "sa"),
+            ("stages:\n- {prefix: a, from: [{path: b, as: ../c}]}", "../c"),
+            ("ignore: [a,\n  '[z-a]']", "range"),
             ("modes:\n  a: 600", "cdwr"),
             ("modes:\n  'a/*': cdwr--------", "pattern"),
             ("schemas:\n  _a: a.json", "_a"),
@@ -258,13 +246,54 @@ mod tests {
         }
     }
 
+    #[test]
+    fn a_folder_that_is_named_like_a_number_keeps_its_name() {
+        let manifest =
+            parse("stages: [{prefix: a, from: [1.10, 010, no, true, {path: 2.0, as: 0x1}]}]")
+                .unwrap();
+        let paths: Vec<_> =
+            manifest.stages[0].from.iter().map(|layer| layer.path.to_str().unwrap()).collect();
+        assert_eq!(paths, ["1.10", "010", "no", "true", "2.0"]);
+    }
+
+    /// The error for an unknown field lists the known ones.
+    #[test]
+    fn the_schema_has_exactly_the_fields_and_choices_of_the_parser() {
+        let schema: serde_json::Value = SCHEMA.parse().unwrap();
+        let compiled = kvs_schema::Schema::compile(SCHEMA.as_bytes()).unwrap();
+        for (text, place) in [
+            ("x: 1", "/properties"),
+            ("read: {x: 1}", "/properties/read/properties"),
+            ("stages: [{prefix: a, x: 1}]", "/definitions/stage/properties"),
+            ("stages: [{prefix: a, from: [{path: a, x: 1}]}]", "/definitions/layer/properties"),
+            ("read: {from: x}", "/properties/read/properties/from/enum"),
+            ("read: {decimal: x}", "/properties/read/properties/decimal/enum"),
+        ] {
+            assert!(compiled.check("application/yaml", text.as_bytes()).is_err(), "{text}");
+            let reason = parse(text).unwrap_err().reason;
+            let mut known: Vec<_> =
+                reason.split_once("one of ").expect(&reason).1.split(", ").collect();
+            let mut listed: Vec<_> = match schema.pointer(place).unwrap() {
+                serde_json::Value::Object(fields) => fields.keys().map(String::as_str).collect(),
+                choices => {
+                    choices.as_array().unwrap().iter().filter_map(|it| it.as_str()).collect()
+                }
+            };
+            known.sort_unstable();
+            listed.sort_unstable();
+            assert_eq!(listed, known);
+        }
+        let example = include_bytes!("../../../../examples/deploy/config/kvs-apply.yaml");
+        assert_eq!(compiled.check("application/yaml", example), Ok(()));
+    }
+
     proptest! {
         #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
         #[test]
         fn no_stage_reads_outside_the_folder(path in "(\\.\\.|\\.|/|a|é){0,6}", rest in "[-:{}\\[\\]&*a \n]{0,4}") {
             let stages = parse(&format!("stages: [{{prefix: a, from: ['{path}']}}]\n{rest}")).map(|manifest| manifest.stages);
-            for path in stages.unwrap_or_default().iter().flat_map(|stage| &stage.from) {
+            for LayerEntry { path, .. } in stages.unwrap_or_default().iter().flat_map(|stage| &stage.from) {
                 prop_assert!(path.is_relative() && path.iter().all(|part| part != ".."), "{path:?}");
             }
         }

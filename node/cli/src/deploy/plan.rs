@@ -268,7 +268,10 @@ mod tests {
 
     fn stage(content: &BTreeMap<String, Value>) -> Stage {
         let value = |(key, value): (&String, &Value)| {
-            (key.clone(), FileValue { file: key.clone(), value: value.clone() })
+            (
+                key.clone(),
+                FileValue { file: key.clone(), value: value.clone(), sources: Vec::new() },
+            )
         };
         Stage {
             prefix: "shop".into(),

@@ -8,6 +8,7 @@ use serde_json::value::RawValue;
 
 use super::access::masked_plan;
 use super::changes::{KeyChange, Totals, entry, name};
+use super::markdown;
 use super::plan::{Plan, RetentionChange};
 use super::target::Mode;
 use crate::difference::{self, Difference, Reveal};
@@ -41,12 +42,20 @@ enum Setting<'a> {
     },
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Form {
+    Text,
+    Json,
+    Markdown,
+}
+
 pub(super) async fn print(
     client: &Client,
     plans: &[Plan<'_>],
     reveal: Reveal,
-    is_json: bool,
+    form: Form,
 ) -> CommandResult {
+    let is_json = form == Form::Json;
     let mut totals = Totals::default();
     // Stages with the same lines share them.
     let mut groups: Vec<(Vec<&str>, Vec<String>)> = Vec::new();
@@ -57,8 +66,8 @@ pub(super) async fn print(
         }
         totals.settings += settings.len();
         if is_json {
-            keys.iter().try_for_each(output::json)?;
-            settings.iter().try_for_each(output::json)?;
+            keys.iter().try_for_each(output::report_json)?;
+            settings.iter().try_for_each(output::report_json)?;
             continue;
         }
         let lines = keys
@@ -71,8 +80,11 @@ pub(super) async fn print(
             None => groups.push((vec![plan.prefix()], lines)),
         }
     }
+    if form == Form::Markdown {
+        return output::line(markdown::plan(&totals.sentence(), &groups));
+    }
     for (prefixes, lines) in groups {
-        output::line(format_args!("{}\n{}", escaped(&prefixes.join(", ")), lines.join("\n")))?;
+        output::report(format_args!("{}\n{}", escaped(&prefixes.join(", ")), lines.join("\n")))?;
     }
     totals.print(is_json)
 }

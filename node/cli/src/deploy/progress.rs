@@ -68,7 +68,7 @@ impl<'a> Event<'a> {
             event: &'a Event<'a>,
         }
         if is_json {
-            let _unread = output::json(&Line { prefix, event: self });
+            let _unread = output::report_json(&Line { prefix, event: self });
             return;
         }
         let lacking = match self {
@@ -79,7 +79,7 @@ impl<'a> Event<'a> {
         };
         let lines = lacking.iter().map(|line| format!("  {line}"));
         for line in [self.to_string()].into_iter().chain(lines) {
-            let _unread = output::line(escaped(&format!("{prefix}  {line}")));
+            let _unread = output::report(escaped(&format!("{prefix}  {line}")));
         }
     }
 }

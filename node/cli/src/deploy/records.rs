@@ -219,9 +219,9 @@ impl Release {
         terminal::confirm(self.yes, &question)?;
         let last = client.release_prefix(prefix).await?;
         if self.remote.json {
-            return output::json(&last);
+            return output::report_json(&last);
         }
-        output::line(format_args!("{} is released, and keeps its keys", escaped(prefix)))
+        output::report(format_args!("{} is released, and keeps its keys", escaped(prefix)))
     }
 }
 
@@ -229,7 +229,7 @@ async fn show(writer: Writer<'_>, found: &Deployment, reveal: RevealOptions) -> 
     let details = writer.client.full().deployment(&found.prefix, Some(&found.id)).await?;
     let is_json = writer.remote.json;
     if is_json {
-        output::json(&details.deployment)?;
+        output::report_json(&details.deployment)?;
     } else {
         print_record(&details.deployment)?;
     }
@@ -264,7 +264,7 @@ fn print_record(deployment: &Deployment) -> CommandResult {
         ("keys", Some(format!("{created} created, {changed} changed, {deleted} deleted"))),
     ];
     let mut rows = rows.into_iter().filter_map(|(label, text)| Some((label, text?)));
-    rows.try_for_each(|(label, text)| output::line(format_args!("{label:8}  {}", escaped(&text))))
+    rows.try_for_each(|(label, text)| output::report(format_args!("{label:8}  {}", escaped(&text))))
 }
 
 fn author(deployment: &Deployment) -> String {

@@ -1,15 +1,9 @@
 //! The reasons against a plan that follow from what was read. A caller who may only read can find all of them.
 
-use std::collections::BTreeMap;
-
 use clap::Args;
 use kvs_client::full::DeploymentLimits;
-use kvs_client::{
-    ErrorCode, JSON_CONTENT_TYPE, MAX_ATOMIC_BYTES, MAX_ATOMIC_KEYS, RefusedChange, Value,
-    Violation,
-};
-use kvs_schema::{KeyPattern, Schema};
-use kvs_types::{Key, Right};
+use kvs_client::{ErrorCode, JSON_CONTENT_TYPE, MAX_ATOMIC_BYTES, MAX_ATOMIC_KEYS, RefusedChange};
+use kvs_types::Right;
 
 use super::delivery::unreachable_sites;
 use super::plan::Plan;
@@ -66,7 +60,7 @@ pub(super) fn of_prefix(plan: &Plan<'_>, allowed: Allowed) -> Vec<String> {
     nested.chain([hidden, deletes, size(plan), sites].into_iter().flatten()).collect()
 }
 
-fn mass_delete(plan: &Plan<'_>) -> Option<String> {
+pub(super) fn mass_delete(plan: &Plan<'_>) -> Option<String> {
     let (prefix, all) = (plan.prefix(), plan.state.values.len());
     let deleted = plan.changes.iter().filter(|change| change.after.is_none()).count();
     let advice = "check the folder and the prefix, or add --allow-mass-delete";
@@ -169,22 +163,6 @@ pub(super) fn of_modes(plan: &Plan<'_>, caller: &Caller) -> Option<String> {
     ))
 }
 
-/// The violation of each key that has one. The schemas of the manifest apply to all values, and the node's other schemas
-/// to the values that are written.
-pub(super) fn violations(plan: &Plan<'_>) -> BTreeMap<String, String> {
-    let stage = plan.stage;
-    let all: Vec<(&str, &Value)> =
-        stage.values.iter().map(|(key, entry)| (key.as_str(), &entry.value)).collect();
-    let written: Vec<_> =
-        plan.changes.iter().filter_map(|change| Some((change.key, change.after?))).collect();
-    let others =
-        plan.state.schemas.iter().filter(|(pattern, _)| !stage.schemas.contains_key(*pattern));
-    let rules =
-        stage.schemas.iter().map(|rule| (rule, &all)).chain(others.map(|rule| (rule, &written)));
-    let found = rules.flat_map(|((pattern, schema), values)| check(pattern, schema.get(), values));
-    found.map(|violation| (violation.key.clone(), violation.to_string())).collect()
-}
-
 /// A refusal of the node. Some name their key already.
 pub(super) fn describe(RefusedChange { key, problem }: &RefusedChange) -> String {
     let detail = &problem.detail;
@@ -193,25 +171,4 @@ pub(super) fn describe(RefusedChange { key, problem }: &RefusedChange) -> String
         _ if detail.starts_with(key) => detail.clone(),
         _ => format!("{key}: {detail}"),
     }
-}
-
-fn check(pattern: &str, schema: &str, values: &[(&str, &Value)]) -> Vec<Violation> {
-    // Those of the manifest are valid. The node checks a schema of its own that this release cannot read.
-    let (Ok(keys), Ok(schema)) =
-        (Key::client(pattern).map(KeyPattern), Schema::compile(schema.as_bytes()))
-    else {
-        return Vec::new();
-    };
-    let matching =
-        values.iter().filter(|(key, _)| Key::client(key).is_ok_and(|key| keys.matches(&key)));
-    let violation = |(key, value): &(&str, &Value)| {
-        let found = schema.check(value.content_type(), value.as_bytes()).err()?;
-        Some(Violation {
-            key: (*key).to_owned(),
-            pattern: pattern.to_owned(),
-            place: found.place,
-            reason: found.reason,
-        })
-    };
-    matching.filter_map(violation).collect()
 }

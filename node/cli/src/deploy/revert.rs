@@ -108,7 +108,7 @@ impl Revert<'_> {
     fn print(&self, prefix: &str, changes: &[KeyChange<'_>]) -> CommandResult {
         let (mut totals, is_json) = (Totals::default(), self.writer.remote.json);
         if !is_json && !changes.is_empty() {
-            output::line(escaped(prefix))?;
+            output::report(escaped(prefix))?;
         }
         for change in changes {
             totals.add(change.action());

@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kvs_client::full::{DeploymentKind, DeploymentRequest};
-use kvs_client::{Client, DeploymentState, ErrorCode};
+use kvs_client::{Client, DeploymentState, ErrorCode, RefusedChange};
 use kvs_types::Right;
 
-use super::access;
 use super::check::Check;
 use super::git::Git;
 use super::plan::Plan;
@@ -17,12 +16,13 @@ use super::schedule::Schedule;
 use super::state::{Caller, State};
 use super::target::{Retention, Target};
 use super::writer::new_id;
+use super::{access, violations};
 use crate::format::{self, shell_word};
 use crate::remote::Remote;
 use crate::{CommandResult, Failure, output};
 
 /// The reasons that an error lists.
-const LISTED: usize = 20;
+pub(super) const LISTED: usize = 20;
 
 /// Where a target comes from.
 #[derive(Debug)]
@@ -74,6 +74,7 @@ impl<'a> Review<'a> {
                 omit_hidden_modes(plan);
             }
         }
+        note_caveat(self.target, &plans);
         plans
     }
 
@@ -135,7 +136,7 @@ impl<'a> Review<'a> {
         reasons.extend(refusals::of_limits(plan));
         // An apply waits for such nodes, since they may only be restarting.
         reasons.extend(refusals::of_barrier(plan).filter(|_| self.message.is_none()));
-        let mut by_key = refusals::violations(plan);
+        let mut by_key = violations::of_plan(plan);
         let writes = !plan.is_empty() && !self.is_for_others(plan.prefix());
         if writes && reasons.is_empty() {
             reasons.extend(refusals::of_rules(plan, &self.caller));
@@ -144,11 +145,7 @@ impl<'a> Review<'a> {
         if writes && reasons.is_empty() {
             by_key = self.of_node(plan).await?.into_iter().chain(by_key).collect();
         }
-        let in_file = |(key, reason): (String, String)| match plan.stage.values.get(&key) {
-            Some(entry) => format!("file {}: {reason}", entry.file),
-            None => reason,
-        };
-        Ok(reasons.into_iter().chain(by_key.into_iter().map(in_file)).collect())
+        Ok(reasons.into_iter().chain(by_key.into_values()).collect())
     }
 
     /// What the node would refuse, by key.
@@ -164,10 +161,12 @@ impl<'a> Review<'a> {
         refusals.retain(|refusal| {
             !has_other_schemas || refusal.problem.code() != ErrorCode::SchemaViolated
         });
-        Ok(refusals
-            .iter()
-            .map(|refusal| (refusal.key.clone(), refusals::describe(refusal)))
-            .collect())
+        let describe = |refusal: &RefusedChange| {
+            let file =
+                plan.stage.values.get(&refusal.key).map(|entry| format!("file {}: ", entry.file));
+            (refusal.key.clone(), file.unwrap_or_default() + &refusals::describe(refusal))
+        };
+        Ok(refusals.iter().map(describe).collect())
     }
 
     /// A check is worthless if its failure cannot be undone.
@@ -199,6 +198,18 @@ impl<'a> Review<'a> {
                 format::duration(needed.as_secs())
             )
         })
+    }
+}
+
+/// Only new keys are worth a notice. The readers of the others have shown that they work.
+pub(super) fn note_caveat(target: &Target, plans: &[Plan<'_>]) {
+    let mut created =
+        plans.iter().flat_map(|plan| &plan.changes).filter(|change| change.before.is_none());
+    if let Some(caveat) = target.caveat
+        && let Some(change) =
+            created.find(|it| it.after.is_some_and(|value| caveat.applies(it.key, value)))
+    {
+        output::notice(caveat.describe(change.key));
     }
 }
 

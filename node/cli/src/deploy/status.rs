@@ -24,7 +24,7 @@ pub(super) async fn run(
     let found = client.full().delivery(prefix, Some(id), true).await?;
     let deployment = found.deployment.as_ref().unwrap_or(deployment);
     output::even_if_closed(if writer.remote.json {
-        output::json(&found)
+        output::report_json(&found)
     } else {
         print(deployment, &found)
     })?;
@@ -69,7 +69,7 @@ fn print(Deployment { prefix, id, state, .. }: &Deployment, found: &Delivery) ->
     let later = found.current.as_ref().filter(|current| *current != id);
     let later =
         later.map(|current| format!("; the current deployment is {current}")).unwrap_or_default();
-    output::line(escaped(&format!("{prefix}  {id}  {}{later}", records::state(*state))))?;
+    output::report(escaped(&format!("{prefix}  {id}  {}{later}", records::state(*state))))?;
     let sites = delivery::by_site(&found.nodes).into_iter().map(|(site, nodes)| {
         (
             site.unwrap_or("nodes"),

@@ -1,6 +1,7 @@
 //! What the prefixes of a rollout are to have. It comes from a folder or from a plan file.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -8,6 +9,9 @@ use kvs_client::Value;
 use kvs_config::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
+
+use crate::import::caveat::Caveat;
+use crate::import::folder::SourceFile;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Target {
@@ -18,11 +22,15 @@ pub(super) struct Target {
     pub(super) retention: Retention,
     /// In the order in which they are applied.
     pub(super) stages: Vec<Stage>,
+    #[serde(skip)]
+    pub(super) caveat: Option<Caveat>,
 }
 
 /// A complete prefix. All keys and patterns begin with it.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Stage {
+    #[serde(skip)]
+    pub(super) name: Option<String>,
     pub(super) prefix: String,
     pub(super) values: BTreeMap<String, FileValue>,
     pub(super) schemas: BTreeMap<String, Box<RawValue>>,
@@ -43,6 +51,24 @@ pub(super) struct FileValue {
     /// The file that messages about the value name.
     pub(super) file: String,
     pub(super) value: Value,
+    /// What it was made of, in the order of the layers. A plan file does not have this.
+    pub(super) sources: Vec<Source>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Source {
+    pub(super) file: Arc<SourceFile>,
+    /// See [`crate::import::folder::FileValue::line`].
+    pub(super) line: u64,
+    /// The index of its layer.
+    pub(super) layer: usize,
+}
+
+impl FileValue {
+    /// The key of the parsed document that it is, or is a part of.
+    pub(super) fn document(&self) -> Option<&str> {
+        self.sources.last()?.file.document.as_ref().map(|(_, key)| key.as_str())
+    }
 }
 
 /// A value in a plan file. JSON is in base64 too, which keeps the white space around it.
@@ -54,7 +80,7 @@ struct EncodedValue {
 }
 
 impl From<FileValue> for EncodedValue {
-    fn from(FileValue { file, value }: FileValue) -> Self {
+    fn from(FileValue { file, value, .. }: FileValue) -> Self {
         Self {
             file,
             content_type: value.content_type().to_owned(),
@@ -69,7 +95,11 @@ impl TryFrom<EncodedValue> for FileValue {
     fn try_from(
         EncodedValue { file, content_type, data_base64 }: EncodedValue,
     ) -> Result<Self, Self::Error> {
-        Ok(Self { file, value: Value::bytes(content_type, STANDARD.decode(data_base64)?) })
+        Ok(Self {
+            file,
+            value: Value::bytes(content_type, STANDARD.decode(data_base64)?),
+            sources: Vec::new(),
+        })
     }
 }
 

@@ -5,7 +5,7 @@ use kvs_types::Key;
 
 use super::manifest::{self, Manifest};
 use super::review;
-use super::target::{Stage, below, name_below};
+use super::target::{FileValue, Stage, below, name_below};
 use crate::{CommandResult, output};
 
 /// Whether a mode or schema, given by its whole key or pattern, applies to a key.
@@ -23,7 +23,13 @@ fn judge(kind: &str, name: &str, applies: Applies, stages: &[Stage]) -> Option<S
     let find = |name: &str, shorten: fn(&str) -> &str| {
         stages.iter().find_map(|stage| {
             let rule = below(&stage.prefix, name);
-            stage.values.keys().find(|key| applies(&rule, shorten(key)))
+            let documents = stage.values.values().filter_map(FileValue::document);
+            stage
+                .values
+                .keys()
+                .map(String::as_str)
+                .chain(documents)
+                .find(|key| applies(&rule, shorten(key)))
         })
     };
     if find(name, whole).is_some() {
@@ -35,7 +41,9 @@ fn judge(kind: &str, name: &str, applies: Applies, stages: &[Stage]) -> Option<S
         output::notice(problem);
         return None;
     };
-    Some(format!("{problem}, but there is {key}; keys lose their extensions only with `parse`"))
+    Some(format!(
+        "{problem}, but there is {key}; keys lose their extensions only with `parse` or `merge`"
+    ))
 }
 
 fn is_covered(above: &str, key: &str) -> bool {

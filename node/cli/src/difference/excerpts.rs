@@ -22,6 +22,13 @@ pub(super) fn start(text: &str) -> String {
     escaped(&head(text, WIDTH)).to_string()
 }
 
+/// The part of a text that begins shortly before this byte.
+pub(super) fn near(text: &str, at: usize) -> String {
+    let is_short = text.chars().nth(WIDTH).is_none();
+    let (before, rest) = text.split_at(if is_short { 0 } else { text.floor_char_boundary(at) });
+    escaped(&(tail(before, CONTEXT) + &head(rest, WIDTH))).to_string()
+}
+
 fn around_difference(old: &str, new: &str) -> [String; 2] {
     let before = equal_bytes(old.chars(), new.chars());
     let [old_rest, new_rest] = [old, new].map(|text| text.get(before..).unwrap_or_default());

@@ -44,27 +44,31 @@ impl<'a> Node<'a> {
 
     /// Compact JSON, without what must not be revealed.
     pub(super) fn show(&self, reveal: Reveal) -> String {
+        self.show_with(reveal, HIDDEN)
+    }
+
+    pub(super) fn show_with(&self, reveal: Reveal, mask: &str) -> String {
         match self {
-            _ if reveal == Reveal::Nothing => HIDDEN.to_owned(),
+            _ if reveal == Reveal::Nothing => mask.to_owned(),
             Self::Object(members) => {
                 let reveal = self.reveal(reveal);
                 let member = |(name, node): (&String, &Self)| {
-                    format!("{}:{}", quoted(name), node.show(reveal.within(name)))
+                    format!("{}:{}", quoted(name), node.show_with(reveal.within(name), mask))
                 };
                 format!("{{{}}}", members.iter().map(member).collect::<Vec<_>>().join(","))
             }
             Self::Array(items) => {
                 let reveal = self.reveal(reveal);
-                let items: Vec<_> = items.iter().map(|item| item.show(reveal)).collect();
+                let items: Vec<_> = items.iter().map(|item| item.show_with(reveal, mask)).collect();
                 format!("[{}]", items.join(","))
             }
-            Self::Leaf(_) if self.reveal(reveal) == Reveal::Nothing => HIDDEN.to_owned(),
+            Self::Leaf(_) if self.reveal(reveal) == Reveal::Nothing => mask.to_owned(),
             Self::Leaf(json) => json.to_string(),
         }
     }
 
     /// What may be revealed of this node. In `{"name": "DB_PASSWORD", "value": …}`, the name of the secret is a value.
-    fn reveal(&self, reveal: Reveal) -> Reveal {
+    pub(super) fn reveal(&self, reveal: Reveal) -> Reveal {
         match self {
             Self::Object(members) if matches!(members.get("kind"), Some(Self::Leaf(kind)) if kind == r#""Secret""#) => {
                 reveal.within("Secret")
@@ -111,7 +115,7 @@ impl Comparison {
                 let reveal = after.reveal(before.reveal(reveal));
                 for [old, new] in self.unequal_pairs(old, new) {
                     let index = new.or(old).map_or(0, |(at, _)| at);
-                    let path = format!("{}[{index}]", if path.is_empty() { "." } else { path });
+                    let path = item_path(path, index);
                     self.nodes(&path, old.map(|(_, node)| node), new.map(|(_, node)| node), reveal);
                 }
             }
@@ -124,7 +128,11 @@ impl Comparison {
     }
 }
 
-fn member_path(path: &str, name: &str) -> String {
+pub(super) fn item_path(path: &str, index: usize) -> String {
+    format!("{}[{index}]", if path.is_empty() { "." } else { path })
+}
+
+pub(super) fn member_path(path: &str, name: &str) -> String {
     let is_plain =
         !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || "_-".contains(c));
     let name = if is_plain { excerpts::start(name) } else { excerpts::start(&quoted(name)) };

@@ -6,7 +6,7 @@ use std::fs::File;
 use std::io::{self, Read as _};
 use std::iter;
 use std::path::{Path, PathBuf};
-use std::rc::Rc;
+use std::sync::Arc;
 
 use kvs_formats::export::{OWN_VALUE, VERBATIM_LIST};
 use kvs_formats::import::{
@@ -14,6 +14,7 @@ use kvs_formats::import::{
 };
 use kvs_system::text::{self, TextReader, escaped};
 
+use super::layer::Naming;
 use super::reading::Reading;
 use super::walk::{self, Listed};
 use crate::Failure;
@@ -24,6 +25,28 @@ const MAX_VALUE: usize = 64 << 20;
 const INSPECTED: usize = 1 << 20;
 
 pub(super) type Steps = Box<dyn Iterator<Item = Result<Step, Interrupted>>>;
+
+/// A file that gives keys.
+#[derive(Debug, PartialEq, Eq)]
+pub struct SourceFile {
+    /// It begins with the path that was given, and is not escaped.
+    pub path: String,
+    /// If it was parsed as one document: its syntax, and the key that it has unless it is split.
+    pub document: Option<(Syntax, String)>,
+}
+
+impl SourceFile {
+    pub(super) fn new(
+        path: String,
+        parsed: Option<(Format, &str)>,
+        reading: &Reading,
+    ) -> Arc<Self> {
+        let document = parsed.and_then(|(format, name)| {
+            Some((Syntax::of_format(format)?, reading.keys.key(name).ok()?))
+        });
+        Arc::new(Self { path, document })
+    }
+}
 
 /// Recognises the format of a single file.
 pub(super) fn recognise(
@@ -55,7 +78,20 @@ pub(super) fn parse(
     let start = String::from_utf8_lossy(&start);
     check_checkout(&start)?;
     let doubt = (format == Format::Json).then(|| repeated_name(&start)).flatten();
-    let doubt = doubt.map(|message| Ok(reading.doubt(message)));
+    let mut doubt = doubt.map(|message| Ok(reading.doubt(message)));
+    if format == Format::Yaml && start.starts_with("$ANSIBLE_VAULT;") {
+        doubt = Some(Ok(Step::Note(
+            "it is encrypted, and parsing joins its lines; store it verbatim instead".to_owned(),
+        )));
+    } else if format == Format::Yaml && reading.layer.is_merged {
+        if import::is_empty_yaml(&start) {
+            return Ok(Box::new(iter::empty()));
+        }
+        let advice =
+            "yes, no, on and off are text here; write true or false, or add quotation marks";
+        doubt = import::old_boolean(&start)
+            .map(|line| Ok(Step::Note(format!("line {line}: {advice}"))));
+    }
     let keys = reading.keys.clone();
     let steps = import::read_below(above.to_owned(), format, text, &reading.options, keys);
     Ok(Box::new(doubt.into_iter().chain(steps)))
@@ -68,13 +104,13 @@ pub(super) fn of_folder(
     only: Option<&OsStr>,
     reading: Reading,
     excluded: &[PathBuf],
-) -> io::Result<impl Iterator<Item = (Rc<str>, Step)> + use<>> {
+) -> io::Result<impl Iterator<Item = (Arc<SourceFile>, Step)> + use<>> {
     let listed = walk::list(root, only, &reading, excluded)?;
     let folder = Folder { root: root.to_owned(), verbatim: verbatim_names(root)?, reading };
     let steps = listed.into_iter().flat_map(move |Listed { name, step }| {
-        let file: Rc<str> = folder.root.join(&name).to_string_lossy().into();
+        let file = folder.source(&name);
         let steps = step.map_or_else(|| folder.read(&name), |step| Ok(one(step)));
-        until_interrupted(steps).map(move |step| (Rc::clone(&file), step))
+        until_interrupted(steps).map(move |step| (Arc::clone(&file), step))
     });
     let mut files = HashMap::new();
     Ok(steps.map(move |(file, step)| {
@@ -105,14 +141,14 @@ pub(super) fn in_file(file: &str, step: Step) -> Step {
 }
 
 /// Refuses a key that another file has given already.
-fn claim(files: &mut HashMap<String, Rc<str>>, file: &Rc<str>, step: Step) -> Step {
+fn claim(files: &mut HashMap<String, Arc<SourceFile>>, file: &Arc<SourceFile>, step: Step) -> Step {
     let Step::Write { line, record, .. } = &step else { return step };
-    let first = files.entry(record.key.clone()).or_insert_with(|| Rc::clone(file));
+    let first = files.entry(record.key.clone()).or_insert_with(|| Arc::clone(file));
     if first == file {
         return step;
     }
     let place = import::place(*line, &record.key);
-    Step::Invalid(format!("{place}: {} gives the same key", escaped(first)))
+    Step::Invalid(format!("{place}: {} gives the same key", escaped(&first.path)))
 }
 
 fn one(step: Step) -> Steps {
@@ -146,18 +182,45 @@ impl Folder {
         if self.is_verbatim(name) {
             return Ok(self.value(name, Content::untyped(self.bytes(file)?)));
         }
-        let (stem, format) = split_extension(name);
-        let Some(format) = self.reading.format.or(format).filter(|_| self.reading.parses) else {
+        let Some((format, stem)) = self.parsing(name) else {
             return self.store(name, &self.bytes(file)?);
         };
         let text = TextReader::new(file).map_err(|error| error.to_string())?;
-        parse(without_own_value(stem), format, text, &self.reading)
+        parse(&stem, format, text, &self.reading)
+    }
+
+    fn source(&self, name: &str) -> Arc<SourceFile> {
+        let (path, parsing) = (self.root.join(name).to_string_lossy().into(), self.parsing(name));
+        SourceFile::new(
+            path,
+            parsing.as_ref().map(|(format, stem)| (*format, stem.as_str())),
+            &self.reading,
+        )
+    }
+
+    /// The format of a file that is parsed, and the name that precedes its own names.
+    fn parsing(&self, name: &str) -> Option<(Format, String)> {
+        let named = self.named(name);
+        let (stem, of_named) = split_extension(&named);
+        let format = self.reading.format.or(split_extension(name).1).or(of_named)?;
+        (self.reading.parses && !self.is_verbatim(name))
+            .then(|| (format, without_own_value(stem).to_owned()))
+    }
+
+    fn named(&self, name: &str) -> String {
+        match &self.reading.layer.naming {
+            Naming::Own => name.to_owned(),
+            Naming::Instead(other) => other.clone(),
+            Naming::Below(folder) => format!("{folder}/{name}"),
+        }
     }
 
     fn is_verbatim(&self, name: &str) -> bool {
+        let layer = &self.reading.layer;
         let folders = name.match_indices('/').filter_map(|(at, _)| name.get(..=at));
         // An export lists a key before it knows whether the key becomes a folder.
         folders.chain([name, without_own_value(name)]).any(|listed| self.verbatim.contains(listed))
+            || layer.verbatim.covers(Path::new(""), &layer.folder.join(name), false)
     }
 
     fn bytes(&self, file: File) -> Result<Vec<u8>, String> {
@@ -188,7 +251,7 @@ impl Folder {
     }
 
     fn value(&self, name: &str, content: Content) -> Steps {
-        let entry = Found::Entry(Entry::new(0, without_own_value(name), content));
+        let entry = Found::Entry(Entry::new(0, without_own_value(&self.named(name)), content));
         Box::new(import::steps(Box::new(iter::once(Ok(entry))), self.reading.keys.clone()))
     }
 }

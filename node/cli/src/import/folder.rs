@@ -11,13 +11,16 @@ use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use kvs_client::Value;
 use kvs_formats::import::{Effect, Expiry, Record, Repeats, Step, place};
 use kvs_system::text::{TextReader, escaped};
 
 use self::discreet::without_values;
+pub use super::files::SourceFile;
 use super::files::{self, in_file, until_interrupted};
+pub use super::layer::{Layer, Naming, Patterns};
 use super::reading::Reading;
 pub use super::reading::{Limits, ReadOptions};
 use super::source::unreadable;
@@ -36,6 +39,7 @@ pub struct Request<'a> {
     pub limits: Limits,
     /// Files and folders that are no values, such as a manifest and its schemas. They need not exist.
     pub excluded: &'a [PathBuf],
+    pub layer: &'a Layer,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -50,8 +54,9 @@ pub struct Files {
 pub struct FileValue {
     /// JSON may have white space around it, which a read omits: compare with [`crate::difference::is_same`].
     pub value: Value,
-    /// The path of the file, beginning with the path of the request. It is not escaped.
-    pub file: String,
+    pub file: Arc<SourceFile>,
+    /// Where its entry begins, counted from 1. It is 0 for a whole file, and for the parts of a document.
+    pub line: u64,
 }
 
 /// Reads all values. The failure has a line for each invalid file, with its name and line number but no value.
@@ -71,8 +76,11 @@ fn read_in(
     request: Request<'_>,
     folder: Option<(&Path, Option<&OsStr>)>,
 ) -> Result<Files, Failure> {
-    let Request { path, prefix, options, limits, excluded } = request;
-    let reading = Reading::new(options.clone(), prefix.to_owned(), Some(limits))?;
+    let Request { path, prefix, options, limits, excluded, layer } = request;
+    let reading = Reading {
+        layer: layer.clone(),
+        ..Reading::new(options.clone(), prefix.to_owned(), Some(limits))?
+    };
     let name = path.display().to_string();
     let prefix = reading.keys.key_above();
     let mut collector = Collector::new(prefix, limits);
@@ -93,8 +101,9 @@ fn read_in(
         let mut text = text.map_err(|error| unreadable(&name, &error))?;
         let format =
             reading.format.map_or_else(|| files::recognise(&name, &mut text, &reading), Ok)?;
+        let file = SourceFile::new(name, Some((format, "")), &reading);
         for step in until_interrupted(files::parse("", format, text, &reading)) {
-            collector.add(&name, step)?;
+            collector.add(&file, step)?;
         }
     }
     collector.finish()
@@ -128,11 +137,14 @@ impl Collector {
     }
 
     /// Fails at once if a limit is exceeded.
-    fn add(&mut self, file: &str, step: Step) -> Result<(), Failure> {
+    fn add(&mut self, source: &Arc<SourceFile>, step: Step) -> Result<(), Failure> {
+        let file = &source.path;
         let step = match step {
             Step::Write { line, record, .. } => {
                 let place = place(line, &record.key);
-                let Err(reason) = self.insert(file, record) else { return self.check_limits(file) };
+                let Err(reason) = self.insert(source, line, record) else {
+                    return self.check_limits(file);
+                };
                 Step::Invalid(format!("{place}: {reason}"))
             }
             Step::LeftOut { name, .. } if is_bookkeeping(&name) => return Ok(()),
@@ -152,7 +164,12 @@ impl Collector {
         Ok(())
     }
 
-    fn insert(&mut self, file: &str, record: Record) -> Result<(), &'static str> {
+    fn insert(
+        &mut self,
+        file: &Arc<SourceFile>,
+        line: u64,
+        record: Record,
+    ) -> Result<(), &'static str> {
         let has_flags = record.flags.is_some_and(|flags| flags != 0);
         if record.expiry != Expiry::Never || record.effect != Effect::Write || has_flags {
             return Err("only `kvs import` writes expiry times, flags and rescued values");
@@ -163,7 +180,7 @@ impl Collector {
             return Err("an earlier entry has the same key");
         }
         self.bytes += record.value.as_bytes().len();
-        let value = FileValue { value: record.value, file: file.to_owned() };
+        let value = FileValue { value: record.value, file: Arc::clone(file), line };
         self.files.values.insert(key.to_owned(), value);
         Ok(())
     }

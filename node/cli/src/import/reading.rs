@@ -4,6 +4,8 @@ use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use kvs_formats::import::{Decimal, Format, Keys, Options, Rename, Step};
 
+use super::caveat::Caveat;
+use super::layer::Layer;
 use crate::Failure;
 
 /// Options that say how files become keys and values.
@@ -45,6 +47,21 @@ pub struct ReadOptions {
     pub follow_links: bool,
 }
 
+impl ReadOptions {
+    pub(crate) const fn parses(&self) -> bool {
+        self.parse
+            || self.split
+            || self.from.is_some()
+            || self.key.is_some()
+            || self.decimal.is_some()
+    }
+
+    /// What may surprise the readers of a folder that is read like this.
+    pub(crate) fn caveat(&self) -> Option<Caveat> {
+        if self.parses() { self.split.then_some(Caveat::Quoted) } else { Some(Caveat::Unparsed) }
+    }
+}
+
 fn format_parser() -> impl TypedValueParser<Value = Format> {
     let names = PossibleValuesParser::new(Format::ALL.map(Format::name));
     names.try_map(|name| Format::named(&name).ok_or("unknown format"))
@@ -74,6 +91,8 @@ pub(super) struct Reading {
     pub(super) follows_links: bool,
     /// Only a strict reading has limits. It refuses what an import only warns about, since its result replaces a prefix.
     pub(super) limits: Option<Limits>,
+    pub(super) layer: Layer,
+    pub(super) caveat: Option<Caveat>,
 }
 
 impl Reading {
@@ -82,13 +101,22 @@ impl Reading {
         under: String,
         limits: Option<Limits>,
     ) -> Result<Self, Failure> {
-        let ReadOptions { from, parse, split, key, decimal, rename, follow_links } = options;
+        let (parses, caveat) = (options.parses(), options.caveat());
+        let ReadOptions { from, parse: _, split, key, decimal, rename, follow_links } = options;
         let keys = Keys { under, renames: rename };
         keys.check().map_err(|error| Failure::usage(format!("--under: {error}")))?;
-        let parses = parse || split || from.is_some() || key.is_some() || decimal.is_some();
         let max_expansion = limits.map(|limits| limits.bytes);
         let options = Options { split, key_column: key, decimal, max_expansion };
-        Ok(Self { format: from, options, keys, parses, follows_links: follow_links, limits })
+        Ok(Self {
+            format: from,
+            options,
+            keys,
+            parses,
+            follows_links: follow_links,
+            limits,
+            layer: Layer::default(),
+            caveat,
+        })
     }
 
     pub(super) const fn is_strict(&self) -> bool {

@@ -9,6 +9,7 @@ use indicatif::ProgressBar;
 use kvs_formats::import::{self, Format, Interrupted, Repeats, Step};
 use kvs_system::text::TextReader;
 
+use super::caveat::Caveat;
 use super::files::{self, Steps};
 use super::reading::Reading;
 use crate::{CommandResult, Failure, output, terminal};
@@ -19,6 +20,8 @@ const STANDARD_INPUT: &str = "standard input";
 pub(super) struct Source {
     steps: Steps,
     name: String,
+    /// It is reported for the first key that it applies to.
+    caveat: Option<Caveat>,
     pub(super) progress: Progress,
 }
 
@@ -34,11 +37,12 @@ impl Source {
         };
         let name = path.display().to_string();
         if path.is_dir() {
+            let caveat = reading.caveat;
             let steps = files::of_folder(path, None, reading, &[])
                 .map_err(|error| unreadable(&name, &error))?;
             let progress = Progress::new(terminal::key_counter(), false, all_errors);
-            let steps = Box::new(steps.map(|(file, step)| Ok(files::in_file(&file, step))));
-            return Ok(Self { steps, name, progress });
+            let steps = Box::new(steps.map(|(file, step)| Ok(files::in_file(&file.path, step))));
+            return Ok(Self { steps, name, caveat, progress });
         }
         let file = File::open(path).map_err(|error| unreadable(&name, &error))?;
         let size = file.metadata().ok().map(|metadata| metadata.len());
@@ -68,12 +72,19 @@ impl Source {
                 .map_err(|reason| Failure::new(format!("cannot read {name}: {reason}")))?,
             None => import::read(format, text, &reading.options, reading.keys),
         };
-        Ok(Self { steps, name: name.to_owned(), progress })
+        let caveat = reading.caveat.filter(|_| reading.parses);
+        Ok(Self { steps, name: name.to_owned(), caveat, progress })
     }
 
     /// The next step, or a message about why the rest cannot be read.
     pub(super) fn next(&mut self) -> Result<Option<Step>, String> {
-        self.steps.next().transpose().map_err(|Interrupted { line, error }| {
+        let next = self.steps.next();
+        if let Some(Ok(Step::Write { record, .. })) = &next
+            && let Some(caveat) = self.caveat.take_if(|it| it.applies(&record.key, &record.value))
+        {
+            self.progress.report(&caveat.describe(&record.key));
+        }
+        next.transpose().map_err(|Interrupted { line, error }| {
             let from = if line > 1 { format!(" from line {line} on") } else { String::new() };
             format!("cannot read {}{from}: {error}", self.name)
         })

@@ -104,6 +104,10 @@ impl Walk<'_> {
         entry: &DirEntry,
         name: &str,
     ) -> io::Result<Option<(PathBuf, Vec<DirEntry>)>> {
+        let layer = &self.reading.layer;
+        if layer.ignored.matches(&layer.folder.join(name), entry.path().is_dir()) {
+            return Ok(None);
+        }
         // This includes `..data` of a mounted ConfigMap. Its items are read through the links beside it.
         if entry.file_name().as_encoded_bytes().starts_with(b".") {
             if name != VERBATIM_LIST {

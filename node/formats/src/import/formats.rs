@@ -11,6 +11,7 @@ mod document;
 mod exports;
 mod lines;
 mod manifest;
+mod position;
 mod stored;
 mod table;
 mod variables;
@@ -23,9 +24,12 @@ use std::{io, iter};
 
 use serde_json::value::RawValue;
 
+pub(super) use self::content::object;
 pub use self::content::{Content, members, quoted};
+pub use self::position::Position;
 pub use self::stored::{Syntax, check_checkout, repeated_name};
 pub use self::table::Decimal;
+pub use self::yaml::{is_empty_yaml, old_boolean};
 use kvs_system::text::TextReader;
 
 /// The size of the entries that [`checked`] keeps in memory.

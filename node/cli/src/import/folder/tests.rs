@@ -38,7 +38,14 @@ impl Tree {
 
     fn read(&self, name: &str, options: &ReadOptions) -> Result<Files, String> {
         let (path, excluded) = (&self.path(name), &[self.path("kvs-apply.yaml")]);
-        let files = read(Request { path, prefix: "/shop/", options, limits: LIMITS, excluded });
+        let files = read(Request {
+            path,
+            prefix: "/shop/",
+            options,
+            limits: LIMITS,
+            excluded,
+            layer: &Layer::default(),
+        });
         files.and_then(|files| files.require_values(path)).map_err(|failure| match failure {
             Failure::Reason { text, .. } => text,
             other => panic!("{other:?}"),

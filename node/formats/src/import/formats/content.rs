@@ -70,7 +70,7 @@ pub fn members(json: &str) -> Option<Vec<(String, &RawValue)>> {
 }
 
 /// A JSON object from names and their JSON.
-pub(super) fn object(members: impl IntoIterator<Item = (impl AsRef<str>, impl Display)>) -> String {
+pub(crate) fn object(members: impl IntoIterator<Item = (impl AsRef<str>, impl Display)>) -> String {
     let members =
         members.into_iter().map(|(name, json)| format!("{}:{json}", quoted(name.as_ref())));
     format!("{{{}}}", members.collect::<Vec<_>>().join(","))

@@ -93,7 +93,15 @@ fn members(
     read: fn(u64, Member) -> Result<Option<Found>, TextError>,
 ) -> Entries<'_> {
     let mut members = Members::new(text, max_depth);
+    let mut may_reshape = max_depth > 1;
     let found = std::iter::from_fn(move || {
+        if let Some(name) = members.odd_name.take_if(|_| std::mem::take(&mut may_reshape)) {
+            return Some(Ok(Some(Found::Note(format!(
+                "the name \"{}\" has a slash or is empty, so its keys give readers a document of another shape; do not \
+                 split this file, or deploy it with `merge: true`",
+                escaped(&name)
+            )))));
+        }
         let member = members.next().transpose()?;
         let line = members.line();
         let found = member.and_then(|member| Ok(read(line, member)?));

@@ -21,7 +21,11 @@ pub enum Syntax {
 impl Syntax {
     /// The syntax that the extension of a file stands for.
     pub fn of_name(name: &str) -> Option<Self> {
-        match Format::of_extension(name.rsplit_once('.')?.1)? {
+        Self::of_format(Format::of_extension(name.rsplit_once('.')?.1)?)
+    }
+
+    pub const fn of_format(format: Format) -> Option<Self> {
+        match format {
             Format::Json => Some(Self::Json),
             Format::Yaml => Some(Self::Yaml),
             Format::Toml => Some(Self::Toml),

@@ -75,6 +75,28 @@ pub(super) fn read_with(
     Ok(builder.documents)
 }
 
+/// Whether a text has only comments and separators. As a document, that would be `null`.
+pub fn is_empty_yaml(text: &str) -> bool {
+    text.lines()
+        .all(|line| matches!(line.split('#').next().map(str::trim), Some("" | "---" | "...")))
+}
+
+/// The line of the first value that is text here, but a boolean for programs that follow YAML 1.1, such as Helm and Ansible.
+pub fn old_boolean(text: &str) -> Option<usize> {
+    let mut builder =
+        Builder { rules: Rules::Stored, left: text.len().saturating_mul(16), ..Builder::default() };
+    for (event, span) in Parser::new_from_str(text).map_while(Result::ok) {
+        if let Event::Scalar(word, ScalarStyle::Plain, _, None) = &event
+            && ["yes", "no", "on", "off"].iter().any(|old| old.eq_ignore_ascii_case(word))
+            && builder.awaited_name().is_none()
+        {
+            return Some(span.start.line());
+        }
+        builder.handle(event, span.start.line()).ok()?;
+    }
+    None
+}
+
 /// Removes the indentation after [`SEPARATORS`] from a scalar that begins in this column.
 fn unindented(text: &str, style: ScalarStyle, column: usize) -> String {
     let mut lines = text.split_inclusive(SEPARATORS);

@@ -27,6 +27,8 @@ pub(crate) struct Members<'a> {
     /// The names above the members of each open object, with a slash after each.
     open: Vec<String>,
     next: Next,
+    /// The last name that was read which is not exactly one segment of a key.
+    pub odd_name: Option<String>,
 }
 
 /// What may come next, besides white space.
@@ -53,7 +55,13 @@ impl Next {
 
 impl<'a> Members<'a> {
     pub(crate) fn new(text: TextReader<'a>, max_depth: usize) -> Self {
-        Self { text: Records::new(text), max_depth, open: Vec::new(), next: Next::Object }
+        Self {
+            text: Records::new(text),
+            max_depth,
+            open: Vec::new(),
+            next: Next::Object,
+            odd_name: None,
+        }
     }
 
     /// The current line, counted from 1.
@@ -116,6 +124,11 @@ impl<'a> Members<'a> {
         let begin = self.text.skip_white_space()?;
         if matches!(begin, None | Some(b',' | b'}')) {
             return Err(self.unexpected("a value", begin));
+        }
+        if let Ok(own) = &own
+            && (own.is_empty() || own.contains('/'))
+        {
+            self.odd_name = Some(own.clone());
         }
         let above = self.open.last().map(String::as_str).unwrap_or_default();
         let name = own.map(|own| format!("{above}{own}"));

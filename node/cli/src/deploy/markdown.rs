@@ -1,0 +1,56 @@
+//! A plan as the comment of a pull request. All text of users is in code blocks, where it has no links, images or mentions.
+
+use crate::output::inert;
+
+/// The most bytes of the lines in one block. A plan has up to two, and GitHub refuses a comment of over 65,536 characters.
+const MAX_BYTES: usize = 30_000;
+
+/// Each group has prefixes, and their lines as a terminal shows them.
+pub(super) fn plan(totals: &str, groups: &[(Vec<&str>, Vec<String>)]) -> String {
+    let mut text = Vec::new();
+    for (prefixes, lines) in groups {
+        text.push(format!("@@ {} @@", prefixes.join(", ")));
+        // A diff has its signs in the first column, and marks changes with `!`.
+        let lines = lines.iter().map(|line| line.strip_prefix("  ").unwrap_or(line));
+        text.extend(lines.map(|line| {
+            line.strip_prefix('~').map_or_else(|| line.to_owned(), |rest| format!("!{rest}"))
+        }));
+    }
+    let changes = if text.is_empty() { String::new() } else { block("diff", &text.join("\n")) };
+    format!("**{totals}**\n{changes}")
+}
+
+pub(super) fn failure(reason: &str) -> String {
+    format!("**The plan has failed.**\n{}", block("text", reason))
+}
+
+fn block(language: &str, text: &str) -> String {
+    let text = inert(text);
+    let (shown, rest) = text.split_at(text.floor_char_boundary(MAX_BYTES));
+    let longest_run = shown.split(|c| c != '`').map(str::len).max().unwrap_or(0);
+    let fence = "`".repeat(longest_run.max(2) + 1);
+    let more = match rest.lines().count() {
+        0 => String::new(),
+        lines => format!(
+            "\n**This is incomplete.** Without `--markdown`, the plan has {lines} more lines.\n"
+        ),
+    };
+    format!("\n{fence}{language}\n{shown}\n{fence}\n{more}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_text_ends_its_block() {
+        assert_eq!(block("text", "a\n````\n@ann"), "\n`````text\na\n````\n@ann\n`````\n");
+    }
+
+    #[test]
+    fn a_long_plan_fits_into_a_comment_and_says_that_it_is_cut() {
+        let text =
+            plan("9000 to create.", &[(vec!["shop"], vec!["  + clé  1234567".to_owned(); 9_000])]);
+        assert!(text.len() < 32_000 && text.contains("```\n\n**This is incomplete.**"));
+    }
+}
