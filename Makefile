@@ -131,6 +131,7 @@ test-console: ## test the web console in a browser
 # Schemathesis has a fixed seed here, so that a commit always has the same result.
 test-interop: demo ## test with Consul's clients, four proxies, a second S3 server, systemd and Schemathesis
 	@e2e/interop/consul/run
+	@e2e/interop/walkthrough examples/spring/README.md
 	@e2e/interop/proxy
 	@scripts/clients proxies
 	@e2e/interop/with-s3 versitygw $(TEST) --tests backup_s3 -- --ignored

@@ -1,0 +1,3 @@
+shop:
+  cart-limit: 50
+  offer: Free shipping
