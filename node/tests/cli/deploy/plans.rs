@@ -14,7 +14,7 @@ fn an_apply_makes_the_prefix_equal_to_the_folder_and_a_second_one_does_nothing()
     let shop = Shop::applied();
     shop.run("put shop/stray 1");
     shop.write([("cart", r#"{"limit": 50}"#), ("a/banner", "Sale"), ("_", "0")]);
-    let plan = "shop\n  + .  0\n  + a/banner  Sale\n  ~ cart  .limit: 20 -> 50\n  - stray\n2 to create, 1 to change, 1 to delete.\n";
+    let plan = "shop\n  + .  0\n  + a/banner  Sale\n  ~ cart  .limit: 20 -> 50\n  - stray\n      ! reverts a manual change, or that of a concurrent deployment\n2 to create, 1 to change, 1 to delete.\n";
     shop.plan("").success().stdout(plan).stderr("");
     shop.plan("--exit-code").code(4);
     prints(&shop.kvs("apply config --under shop").code(2), ["--yes"]);
