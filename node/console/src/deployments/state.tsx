@@ -21,7 +21,8 @@ function badgeOf({ state, intent, current }: Deployment): Badge {
   // An undo or a rollback is applied even if it returns to such values.
   if (intent?.check === "failed") return ["bad", "values failed their check"];
   if (intent?.check === "pending") return ["warn", "values not checked"];
-  return current && intent?.kind === "announcement" ? ["warn", "unfinished"] : STATES.applied;
+  const precedesValues = intent?.kind === "announcement" || intent?.kind === "barrier";
+  return current && precedesValues ? ["warn", "unfinished"] : STATES.applied;
 }
 
 export function State({ deployment }: { deployment: Deployment }) {

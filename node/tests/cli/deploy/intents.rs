@@ -184,3 +184,18 @@ fn a_plan_fails_if_a_node_that_the_apply_needs_is_down() {
     });
     prints(&shop.plan("").code(1), ["node2 cannot be reached"]);
 }
+
+#[test]
+fn the_undo_of_an_earlier_deployment_leaves_later_values_unchecked() {
+    let shop = Shop::applied();
+    shop.write([("cart", "2")]);
+    shop.apply("").success();
+    let earlier = shop.current();
+    shop.write([("tax", "190")]);
+    shop.check("kill -9 $PPID", "--under shop").interrupted();
+    let unchecked = shop.current();
+    shop.run(&format!("deployment undo shop {earlier} --yes"));
+    shop.kvs("deployment status shop").code(5);
+    shop.run(&format!("deployment undo shop {unchecked} --yes"));
+    shop.run("deployment status shop");
+}

@@ -105,7 +105,10 @@ impl Prepared<'_> {
         };
         let current = listed(&self.request.fields.previous);
         match (self.request.kind, &self.plan.undone, current) {
-            (_, Some(undone), Some(current)) if current.intent.origin != undone.intent.origin => {
+            (_, Some(undone), Some(current))
+                if current.intent.origin != undone.intent.origin
+                    || current.intent.content != undone.intent.content =>
+            {
                 Values::Reduced(current)
             }
             (_, Some(undone), Some(_)) => Values::Inherited(listed(&undone.entry.previous)),
@@ -128,7 +131,13 @@ impl Prepared<'_> {
             Values::Inherited(None) => (None, hash),
             Values::Inherited(Some(from)) => (from.intent.origin.clone(), from.intent.content),
             Values::Reduced(from) => {
-                (own(), from.intent.content.with_changes(self.plan.found, hash))
+                // The other values keep the result of their check.
+                let origin = from
+                    .intent
+                    .origin
+                    .clone()
+                    .filter(|origin| fields.undo.as_ref() != Some(origin));
+                (origin.or_else(own), from.intent.content.with_changes(self.plan.found, hash))
             }
         };
         StoredIntent {
