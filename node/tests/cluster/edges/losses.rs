@@ -376,6 +376,10 @@ async fn an_edge_below_an_offline_one_has_no_error_and_knows_what_is_stale() {
         edges[0].current_at.is_some_and(|at| Some(at + 10_000) < edges[0].last_contact)
     })
     .await;
+    let user = crate::cluster::followers::User::of(&[&till]);
+    let render = user.render_with("{{ keys('catalog') }}", &[]);
+    render.reports("not in sync with its hub").await;
     hub.proxy.repair();
     until_status(&till.client(), |status| status.stale.is_empty()).await;
+    render.reports("in sync with its hub again").await;
 }
