@@ -83,11 +83,15 @@ pub fn is_empty_yaml(text: &str) -> bool {
 
 /// The line of the first value that is text here, but a boolean for programs that follow YAML 1.1, such as Helm and Ansible.
 pub fn old_boolean(text: &str) -> Option<usize> {
+    let is_old =
+        |word: &str| ["yes", "no", "on", "off"].iter().any(|old| old.eq_ignore_ascii_case(word));
+    // Most files need not be parsed for this.
+    text.split(|c: char| !c.is_ascii_alphabetic()).find(|word| is_old(word))?;
     let mut builder =
         Builder { rules: Rules::Stored, left: text.len().saturating_mul(16), ..Builder::default() };
     for (event, span) in Parser::new_from_str(text).map_while(Result::ok) {
         if let Event::Scalar(word, ScalarStyle::Plain, _, None) = &event
-            && ["yes", "no", "on", "off"].iter().any(|old| old.eq_ignore_ascii_case(word))
+            && is_old(word)
             && builder.awaited_name().is_none()
         {
             return Some(span.start.line());
