@@ -179,11 +179,10 @@ impl Plan {
                 common.remote.json,
             );
         }
-        let result = self.compare(folder, environment).await;
-        if self.markdown
-            && let Err(Failure::Reason { text, .. }) = &result
-        {
-            output::even_if_closed(output::line(markdown::failure(text)))?;
+        let (result, notices) =
+            output::with_notices(Box::pin(self.compare(folder, environment))).await;
+        if self.markdown {
+            output::even_if_closed(output::bytes(markdown::ending(&result, &notices).as_bytes()))?;
         }
         result
     }

@@ -55,6 +55,9 @@ pub struct DeploymentRequest {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[cfg_attr(feature = "openapi", schema(value_type = BTreeMap<String, serde_json::Value>))]
     pub schemas: BTreeMap<String, Box<RawValue>>,
+    /// The name of its stage, in up to 100 bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stage: Option<String>,
     /// The last stage that the rollout is going to change after this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_stage: Option<LastStage>,
@@ -235,7 +238,7 @@ pub struct Delivery {
     pub edges: Vec<EdgeDelivery>,
     /// The time of the node, in Unix milliseconds.
     pub now: u64,
-    /// What this node accepts. Nodes of release 0.3 omit this, and refuse `kind`, `schemas` and `last_stage` in a request.
+    /// What this node accepts. Nodes of release 0.3 omit this, and refuse `kind`, `schemas`, `stage` and `last_stage`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepts: Option<DeploymentLimits>,
 }

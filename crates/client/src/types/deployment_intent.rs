@@ -17,6 +17,8 @@ pub struct DeploymentIntent {
     pub check: CheckResult,
     /// The patterns whose schemas it has changed.
     pub schemas: Vec<String>,
+    /// The name of the stage that those values are from, if it has one.
+    pub stage: Option<String>,
     /// The last stage that its rollout was going to change after this one.
     pub last_stage: Option<LastStage>,
 }

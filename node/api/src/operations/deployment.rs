@@ -113,6 +113,7 @@ fn describe(context: &Context, prefix: &Key, stored: StoredEntry) -> Deployment 
             origin: intent.origin,
             check,
             schemas: intent.schemas,
+            stage: intent.stage,
             last_stage: intent.last_stage,
         }),
     }

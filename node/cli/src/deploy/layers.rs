@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kvs_client::Value;
-use kvs_formats::import::layers::{merge, split};
+use kvs_formats::import::layers::{merge, split, unsplittable_name};
 use serde_json::value::RawValue;
 
 use super::target::{FileValue, name_below};
@@ -87,6 +87,18 @@ fn merged(
     };
     let parts = if splits { split(key, &json) } else { vec![(key, &*json)] };
     parts.into_iter().map(part).collect()
+}
+
+/// Describes the maps that have stayed whole although their documents were split.
+pub(super) fn unsplit_maps(values: &Values) -> impl Iterator<Item = String> {
+    values.iter().filter(|(_, entry)| entry.document().is_some() && is_map(entry)).filter_map(
+        |(key, entry)| {
+            let name = unsplittable_name(key, str::from_utf8(entry.value.as_bytes()).ok()?)?;
+            Some(format!(
+                "{key} is not split, since the name {name:?} cannot be a segment of a key"
+            ))
+        },
+    )
 }
 
 /// Describes each document of a layer that sets a field for which an earlier layer has a key. Readers prefer that key.

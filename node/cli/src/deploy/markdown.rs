@@ -1,9 +1,10 @@
 //! A plan as the comment of a pull request. All text of users is in code blocks, where it has no links, images or mentions.
 
+use crate::CommandResult;
 use crate::output::inert;
 
-/// The most bytes of the lines in one block. A plan has up to two, and GitHub refuses a comment of over 65,536 characters.
-const MAX_BYTES: usize = 30_000;
+/// The most bytes of the lines in one block. A plan has up to three, and GitHub refuses a comment of over 65,536 characters.
+const MAX_BYTES: usize = 20_000;
 
 /// Each group has prefixes, and their lines as a terminal shows them.
 pub(super) fn plan(totals: &str, groups: &[(Vec<&str>, Vec<String>)]) -> String {
@@ -20,8 +21,15 @@ pub(super) fn plan(totals: &str, groups: &[(Vec<&str>, Vec<String>)]) -> String 
     format!("**{totals}**\n{changes}")
 }
 
-pub(super) fn failure(reason: &str) -> String {
-    format!("**The plan has failed.**\n{}", block("text", reason))
+/// The reviewer sees neither the exit code nor standard error.
+pub(super) fn ending(result: &CommandResult, notices: &[String]) -> String {
+    let reason = result.as_ref().err().map(ToString::to_string).unwrap_or_default();
+    let sections = [("The plan has failed.", reason), ("Notices", notices.join("\n"))].into_iter();
+    let sections = sections.filter(|(_, text)| !text.is_empty());
+    sections
+        .map(|(title, text)| format!("**{title}**\n{}", block("text", &text)))
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 fn block(language: &str, text: &str) -> String {
@@ -51,6 +59,6 @@ mod tests {
     fn a_long_plan_fits_into_a_comment_and_says_that_it_is_cut() {
         let text =
             plan("9000 to create.", &[(vec!["shop"], vec!["  + clé  1234567".to_owned(); 9_000])]);
-        assert!(text.len() < 32_000 && text.contains("```\n\n**This is incomplete.**"));
+        assert!(text.len() < 21_000 && text.contains("```\n\n**This is incomplete.**"));
     }
 }

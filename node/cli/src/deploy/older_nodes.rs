@@ -37,6 +37,7 @@ pub(super) async fn with_intent(
         origin: origin.map(|origin| origin.id.clone()),
         check: origin.map_or(CheckResult::None, |origin| CheckResult::of_state(origin.state)),
         schemas: Vec::new(),
+        stage: None,
         last_stage: None,
     };
     Ok(Deployment { intent: Some(intent), ..deployment })

@@ -10,7 +10,7 @@ use serde_json::value::RawValue;
 
 use super::state::{KeyMode, State};
 use super::target::{Retention, Stage};
-use crate::difference::is_same;
+use crate::difference::{is_same, looks_secret};
 
 #[derive(Debug)]
 pub(super) struct Plan<'a> {
@@ -126,6 +126,7 @@ impl<'a> Plan<'a> {
         };
         if kind == DeploymentKind::Apply {
             request.items = self.items();
+            request.stage = self.stage.name.clone().filter(|_| self.state.records_intents());
             if self.carries_schemas() {
                 request.schemas = self
                     .schemas
@@ -137,12 +138,16 @@ impl<'a> Plan<'a> {
         request
     }
 
-    /// Whether a mode of the manifest, or the one that it replaces, hides the key from other users.
+    /// Whether a mode of the manifest, or the one that it replaces, hides the key from other users, or one of its layers is a
+    /// file such as `secrets.yaml`, whose name the key need not have.
     pub(super) fn is_private(&self, key: &str) -> bool {
-        self.stage.mode_of(key).is_some_and(|(above, after)| {
-            let before = self.state.modes.get(above).map_or(after, |before| before.mode);
-            !before.and(after).allows(Class::Others, Permission::Read)
-        })
+        let sources = self.stage.values.get(key).into_iter().flat_map(|entry| &entry.sources);
+        let mut names = sources.filter_map(|source| source.file.path.rsplit('/').next());
+        names.any(looks_secret)
+            || self.stage.mode_of(key).is_some_and(|(above, after)| {
+                let before = self.state.modes.get(above).map_or(after, |before| before.mode);
+                !before.and(after).allows(Class::Others, Permission::Read)
+            })
     }
 
     /// The writes, each on the condition that its key is as it was planned.

@@ -53,7 +53,8 @@ impl Basis {
         }
         (self.fingerprints.get(at) != Some(&plan.state.fingerprint())).then(|| {
             format!(
-                "{prefix} has changed since the plan was made; make a new one with `kvs plan --out`"
+                "{prefix} has changed since the plan was made, or modes hid keys from its author, who then needs \
+                 admin:resources:read:{prefix}; make a new one with `kvs plan --out`"
             )
         })
     }

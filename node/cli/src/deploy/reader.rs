@@ -69,8 +69,14 @@ impl<'a> Reader<'a> {
         } else {
             layers::replacing(layers, &mut self.notes)
         };
+        let twins = self
+            .manifest
+            .stages
+            .iter()
+            .filter(|other| other.prefix == *prefix && other.name != *name);
         let mut stage = Stage {
             name: name.clone(),
+            twins: twins.filter_map(|other| other.name.clone()).collect(),
             prefix: prefix.clone(),
             values,
             schemas: self
@@ -86,6 +92,7 @@ impl<'a> Reader<'a> {
                 .collect(),
         };
         if self.options.split {
+            self.notes.extend(layers::unsplit_maps(&stage.values));
             review::refuse(
                 violations::of_split_maps(&mut stage, &mut self.notes),
                 "Correct the files.",
@@ -96,20 +103,17 @@ impl<'a> Reader<'a> {
 
     /// Helm merges `values.yaml` and `values-prod.yaml`, which have different keys here.
     fn note_unmerged(&mut self, from: &[LayerEntry], layers: &[Values]) {
-        let mut earlier: BTreeSet<&String> = BTreeSet::new();
-        for (LayerEntry { path, alias }, values) in from.iter().zip(layers) {
+        for (LayerEntry { path, alias }, values) in from.iter().zip(layers).skip(1) {
             if let Some(key) = values.values().next().and_then(FileValue::document)
                 && alias.is_none()
                 && self.root.join(path).is_file()
-                && !earlier.is_empty()
-                && !earlier.contains(&key.to_owned())
+                && layers.iter().filter(|layer| layer.contains_key(key)).count() == 1
             {
                 let path = path.display();
                 self.notes.insert(format!(
                     "{path} overrides nothing, and gives a key of its own; to merge it into another file, write {{path: {path}, as: NAME}}"
                 ));
             }
-            earlier.extend(values.keys());
         }
     }
 

@@ -249,6 +249,7 @@ fn print_record(deployment: &Deployment) -> CommandResult {
     let rows = [
         ("id", Some(id.clone())),
         ("prefix", Some(prefix.clone())),
+        ("stage", deployment.intent.as_ref().and_then(|intent| intent.stage.clone())),
         ("state", Some(format!("{}{current}", state(deployment.state)))),
         (
             "check",

@@ -57,7 +57,18 @@ pub(super) fn of_prefix(plan: &Plan<'_>, allowed: Allowed) -> Vec<String> {
     });
     let deletes = mass_delete(plan).filter(|_| !allowed.mass_delete);
     let sites = sites(plan).filter(|_| !allowed.unreachable_sites);
-    nested.chain([hidden, deletes, size(plan), sites].into_iter().flatten()).collect()
+    nested
+        .chain([other_stage(plan), hidden, deletes, size(plan), sites].into_iter().flatten())
+        .collect()
+}
+
+/// Only the address tells the stores of such stages apart, so a wrong one would give production the values of a test.
+fn other_stage(plan: &Plan<'_>) -> Option<String> {
+    let deployed = plan.state.current.as_ref()?.intent.as_ref()?.stage.as_ref()?;
+    plan.stage.twins.contains(deployed).then(|| {
+        let prefix = shell_word(plan.prefix());
+        format!("in this store, {prefix} has the stage {deployed}; check the server, or first run: kvs deployment release {prefix}")
+    })
 }
 
 pub(super) fn mass_delete(plan: &Plan<'_>) -> Option<String> {

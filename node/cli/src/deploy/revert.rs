@@ -68,7 +68,7 @@ impl Revert<'_> {
         let violates =
             preview.refusals.iter().any(|it| it.problem.code() == ErrorCode::SchemaViolated);
         let advice = if violates {
-            " To restore the earlier schema too, revert the commit and apply it."
+            " To restore the earlier schema too, revert the commit and apply it, or undo the deployment that set the schema."
         } else {
             ""
         };

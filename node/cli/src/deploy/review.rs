@@ -95,7 +95,7 @@ impl<'a> Review<'a> {
         // An earlier run of the same job has changed the other stages itself.
         let is_pending = |plan: &Plan<'_>| !(plan.is_empty() || resumes && plan.is_written());
         for (at, plan) in plans.iter().enumerate() {
-            note_unchecked(plan, self.message.is_some() && check.is_none());
+            note_unchecked(plan, check.is_none());
             let is_concerned = match self.origin {
                 // A newer commit is recorded only in the stages that it has changed.
                 Origin::Files(_) => plans.iter().any(is_pending),
@@ -108,7 +108,14 @@ impl<'a> Review<'a> {
             reasons.extend(self.of_access(plan).await?);
         }
         if plans.iter().any(|plan| !plan.is_empty() && self.is_for_others(plan.prefix())) {
-            output::notice("you may only read, so the permissions to write were not checked");
+            let limits = if plans.iter().all(|plan| plan.state.accepts.is_some()) {
+                ""
+            } else {
+                " and the node's own limits"
+            };
+            output::notice(format_args!(
+                "you may only read, so the permissions to write{limits} were not checked"
+            ));
         }
         refuse(
             reasons,

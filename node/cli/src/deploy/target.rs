@@ -29,8 +29,11 @@ pub(super) struct Target {
 /// A complete prefix. All keys and patterns begin with it.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Stage {
-    #[serde(skip)]
+    #[serde(default)]
     pub(super) name: Option<String>,
+    /// The names of the stages that have the same prefix in other stores.
+    #[serde(skip)]
+    pub(super) twins: Vec<String>,
     pub(super) prefix: String,
     pub(super) values: BTreeMap<String, FileValue>,
     pub(super) schemas: BTreeMap<String, Box<RawValue>>,

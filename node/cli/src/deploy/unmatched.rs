@@ -11,11 +11,41 @@ use crate::{CommandResult, output};
 /// Whether a mode or schema, given by its whole key or pattern, applies to a key.
 type Applies = fn(&str, &str) -> bool;
 
-/// Refuses those that miss a key only by an extension, and reports the others.
+/// Refuses those that miss a key only by an extension or name a field within a value, and reports the others.
 pub(super) fn check(manifest: &Manifest, stages: &[Stage]) -> CommandResult {
     let modes = manifest.modes.keys().map(|name| judge("mode", name, is_covered, stages));
     let schemas = manifest.schemas.keys().map(|name| judge("schema", name, is_matched, stages));
-    review::refuse(modes.chain(schemas).flatten().collect(), "Correct the manifest.")
+    let rules = manifest
+        .modes
+        .keys()
+        .map(|name| ("mode", name))
+        .chain(manifest.schemas.keys().map(|name| ("schema", name)));
+    let mut reasons: Vec<_> = rules
+        .filter_map(|(kind, name)| stages.iter().find_map(|it| of_field(kind, name, it)))
+        .collect();
+    // Earlier releases have accepted such a manifest.
+    if !manifest.merges {
+        reasons.drain(..).for_each(output::notice);
+    }
+    reasons.extend(modes.chain(schemas).flatten());
+    review::refuse(reasons, "Correct the manifest.")
+}
+
+/// Why a rule does not protect the field that it names.
+fn of_field(kind: &str, name: &str, stage: &Stage) -> Option<String> {
+    let rule = below(&stage.prefix, name);
+    let has_field = |(end, _): (usize, &str)| {
+        let (key, path) = rule.split_at(end);
+        let document: serde_json::Value =
+            serde_json::from_slice(stage.values.get(key)?.value.as_bytes()).ok()?;
+        path.split('/').skip(1).try_fold(&document, |above, name| above.get(name)).map(|_| key)
+    };
+    let key = rule.match_indices('/').find_map(has_field)?;
+    Some(format!(
+        "{}: {name} is a field within the key {key}, so its {kind} would not protect it; move it to a file of its own, or \
+         give the whole key a {kind}",
+        manifest::NAME
+    ))
 }
 
 /// Returns the reason to refuse the rule, or prints a notice if it is only unused.

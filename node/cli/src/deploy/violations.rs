@@ -78,7 +78,8 @@ pub(super) fn of_split_maps(stage: &mut Stage, notes: &mut BTreeSet<String>) -> 
             }
         }
         notes.insert(format!(
-            "{text} is split into keys, so its schema checks the files, but no direct writes"
+            "{text} is split into keys, so its schema checks the files, but no direct writes; if the node has it from an \
+             earlier deployment, remove it with `kvs schema delete`"
         ));
         false
     });

@@ -54,15 +54,23 @@ fn merge_at<'a>(layers: &[&'a str], depth: usize) -> Result<Option<Cow<'a, str>>
 /// The keys of the leaves of a document at `key`. A map stays whole if one of its names cannot be the segment of a key, such
 /// as `example.org/tier`, so readers always get the same document back.
 pub fn split(key: String, json: &str) -> Vec<(String, &str)> {
-    let below = |name: &str| format!("{key}/{name}");
-    let is_segment =
-        |name: &str| !name.is_empty() && !name.contains('/') && Key::client(&below(name)).is_ok();
     match members(json)
-        .filter(|all| !all.is_empty() && all.iter().all(|(name, _)| is_segment(name)))
+        .filter(|all| !all.is_empty() && all.iter().all(|(name, _)| is_segment(&key, name)))
     {
-        Some(all) => all.iter().flat_map(|(name, json)| split(below(name), json.get())).collect(),
+        Some(all) => {
+            all.iter().flat_map(|(name, json)| split(format!("{key}/{name}"), json.get())).collect()
+        }
         None => vec![(key, json)],
     }
+}
+
+/// The name for which [`split`] leaves a map whole.
+pub fn unsplittable_name(key: &str, json: &str) -> Option<String> {
+    members(json)?.into_iter().map(|(name, _)| name).find(|name| !is_segment(key, name))
+}
+
+fn is_segment(above: &str, name: &str) -> bool {
+    !name.is_empty() && !name.contains('/') && Key::client(&format!("{above}/{name}")).is_ok()
 }
 
 #[cfg(test)]

@@ -240,3 +240,44 @@ fn offline_values_hide_the_same_secrets_as_a_plan() {
         ["\"password\": \"b\"", "password=c"],
     );
 }
+
+#[test]
+fn a_stage_is_refused_in_the_store_of_another_one_with_its_prefix() {
+    let shop = Shop::new();
+    let stages = "stages: [{name: test, prefix: shop, from: [test]}, {name: prod, prefix: shop, from: [prod]}]";
+    shop.write([("kvs-apply.yaml", stages), ("test/db", "1"), ("prod/db", "2")]);
+    shop.run("apply config --yes --stage prod");
+    shop.write([("prod/db", "3")]);
+    shop.check("false", "--stage prod").code(6);
+    prints(
+        &shop.kvs("apply config --yes --stage test").code(1),
+        ["has the stage prod", "kvs deployment release shop"],
+    );
+    shop.run("deployment release shop --yes");
+    shop.run("apply config --yes --stage test");
+}
+
+#[test]
+fn a_field_does_not_lose_its_mode_or_schema_when_its_map_stays_whole() {
+    for rule in ["modes: {db/login: cdwr--------}", "schemas: {db/login: any.json}"] {
+        let files =
+            [("base/db.yaml", "login: plum"), ("prod/db.yaml", "port: 1"), ("any.json", "{}")];
+        let shop = Shop::without_node(&[LAYERS, MERGED, SPLIT, rule], files);
+        shop.offline().success();
+        shop.write([("prod/db.yaml", "_comment: 1")]);
+        prints(
+            &shop.offline().code(1).stdout(""),
+            ["the name \"_comment\" cannot be", "a field within the key shop/db"],
+        );
+    }
+}
+
+#[test]
+fn a_file_of_secrets_stays_hidden_under_another_name() {
+    let stages = "stages: [{prefix: shop, from: [values.yaml, {path: secrets.yaml, as: values}]}]";
+    let shop = Shop::without_node(
+        &[MERGED, stages],
+        [("values.yaml", "a: 1"), ("secrets.yaml", "stripe: plum")],
+    );
+    assert_eq!(shop.values(), json!({"shop/values": "(hidden)"}));
+}

@@ -39,6 +39,11 @@ fn a_plan_in_markdown_has_its_changes_and_its_refusal() {
     shop.write([("tax", "7"), ("note", "``` @ann")]);
     let changes = "**1 to create, 1 to change.**\n\n````diff\n@@ shop @@\n+ note  ``` @ann\n! tax  19 -> 7\n````\n\n";
     shop.plan("--markdown --exit-code").code(4).stdout(changes);
+    shop.write([(".env", "")]);
+    assert!(
+        stdout(&shop.plan("--markdown"))
+            .contains("**Notices**\n\n```text\nfile config/.env: left out")
+    );
     shop.write([("broken.json", "{")]);
     assert!(
         stdout(&shop.plan("--markdown").code(1))

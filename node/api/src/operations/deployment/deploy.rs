@@ -15,7 +15,7 @@ use crate::operations::write::{self, Atomic, key_of};
 use crate::operations::{Context, Error, history};
 
 const MAX_MESSAGE_BYTES: usize = 1_000;
-const MAX_COMMIT_BYTES: usize = 100;
+const MAX_NAME_BYTES: usize = 100;
 
 /// A well-formed request of a caller with the scopes for its prefix.
 pub(crate) struct Request {
@@ -215,8 +215,10 @@ fn check_fields(fields: &DeploymentRequest) -> Result<(), Error> {
     if fields.message.len() > MAX_MESSAGE_BYTES {
         return Err(Error::TooLarge { what: "message", limit: MAX_MESSAGE_BYTES });
     }
-    if fields.commit.as_ref().is_some_and(|commit| commit.len() > MAX_COMMIT_BYTES) {
-        return Err(Error::TooLarge { what: "commit", limit: MAX_COMMIT_BYTES });
+    for (what, name) in [("commit", &fields.commit), ("stage", &fields.stage)] {
+        if name.as_ref().is_some_and(|name| name.len() > MAX_NAME_BYTES) {
+            return Err(Error::TooLarge { what, limit: MAX_NAME_BYTES });
+        }
     }
     if let Some(LastStage { prefix, replaces }) = &fields.last_stage {
         Key::client(prefix)?;

@@ -44,6 +44,16 @@ enum Values<'a> {
     Reduced(&'a StoredEntry),
 }
 
+impl<'a> Values<'a> {
+    const fn source(&self) -> Option<&'a StoredEntry> {
+        match *self {
+            Self::New => None,
+            Self::Inherited(from) => from,
+            Self::Reduced(from) => Some(from),
+        }
+    }
+}
+
 impl Prepared<'_> {
     /// The entry is last, so that its timestamp is that of the last write.
     pub(super) fn records(&self, context: &Context) -> Result<Vec<Write>, Error> {
@@ -146,6 +156,7 @@ impl Prepared<'_> {
             has_check: fields.checking,
             content,
             schemas: self.schemas.replaced.iter().map(|schema| schema.pattern.clone()).collect(),
+            stage: fields.stage.clone().or_else(|| self.values().source()?.intent.stage.clone()),
             last_stage: fields.last_stage.clone(),
             basis: Some(basis),
         }
@@ -156,10 +167,6 @@ impl Prepared<'_> {
             self.plan.steps.iter().filter(|step| step.change.action == action).count() as u64
         };
         let fields = self.request.fields.clone();
-        let inherited = match self.values() {
-            Values::Inherited(Some(from)) | Values::Reduced(from) => from.entry.commit.clone(),
-            Values::Inherited(None) | Values::New => None,
-        };
         Entry {
             id: fields.id,
             request_hash: self.request.hash.clone(),
@@ -167,7 +174,7 @@ impl Prepared<'_> {
             author: context.caller.user(),
             author_name: context.caller.authenticated().map(|user| user.name.to_string()),
             message: fields.message,
-            commit: fields.commit.or(inherited),
+            commit: fields.commit.or_else(|| self.values().source()?.entry.commit.clone()),
             rollout: fields.rollout,
             state: if fields.checking {
                 DeploymentState::Checking

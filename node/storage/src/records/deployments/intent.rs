@@ -25,6 +25,7 @@ pub struct StoredIntent {
     /// What the prefix should have. Unlike the hash in the entry, it excludes the direct writes that an undo brings back.
     pub content: ContentHash,
     pub schemas: Vec<String>,
+    pub stage: Option<String>,
     pub last_stage: Option<LastStage>,
     /// Release 0.3 has recorded none.
     pub basis: Option<Basis>,
@@ -113,6 +114,7 @@ impl View<'_> {
             has_check: false,
             content: entry.content,
             schemas: Vec::new(),
+            stage: None,
             last_stage: None,
             basis: None,
         })

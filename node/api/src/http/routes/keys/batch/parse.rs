@@ -175,6 +175,7 @@ pub(crate) fn deployment(
         "restore",
         "kind",
         "schemas",
+        "stage",
         "last_stage",
     ];
     let (items, deployment) = request(body, settings, "a deployment", fields)?;
