@@ -97,3 +97,40 @@ async fn a_caller_without_credentials_does_not_learn_the_names_of_authors() {
     );
     node.stop().await;
 }
+
+#[tokio::test]
+async fn drift_names_no_key_that_modes_hide() {
+    let node = SecuredNode::start().await;
+    let reader = node.user("reader", &["read:shop"]).await;
+    let body =
+        json!({ "id": "d-1", "items": items(&json!({ "open": 1, "closed/a": 1, "closed/b": 1 })) });
+    node.as_root("POST /kv/shop/_deployments", body.to_string()).await.expect(201);
+    node.set("shop/closed", json!({ "mode": "cdwr--------" })).await;
+    let changes = items(&json!({ "open": 2, "closed/a": 2, "closed/b": null, "closed/c": 2 }));
+    node.as_root("POST /kv/_batch", json!({ "atomic": true, "items": changes }).to_string())
+        .await
+        .expect(200);
+    let delivery = node.call(&reader, "GET /kv/shop/_delivery?verify", "").await.json();
+    assert_eq!(delivery["drifted_keys"], json!(["shop/open"]));
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn the_schemas_of_a_deployment_need_their_scope_and_are_written_only_with_its_values() {
+    const DEPLOY: &str = "POST /kv/shop/_deployments";
+    let node = SecuredNode::start().await;
+    let ci = node.user("ci", &PIPELINE).await;
+    let body = |kind: &str, pattern: &str, value: u8| {
+        json!({ "id": "d-1", "kind": kind, "schemas": { pattern: { "const": 1 } }, "items": items(&json!({ "a": value })) }).to_string()
+    };
+    node.call(&ci, DEPLOY, body("apply", "shop/a", 1)).await.assert_kind(403, "scope-missing");
+    for refused in
+        [body("apply", "shop*", 1), body("apply", "shop/a", 2), body("commit", "shop/a", 1)]
+    {
+        node.as_root(DEPLOY, refused).await.expect(422);
+    }
+    assert_eq!(node.as_root("GET /kv/_schemas", "").await.json()["items"], json!([]));
+    node.as_root(DEPLOY, body("apply", "shop/a", 1)).await.expect(201);
+    node.as_root("PUT /kv/shop/a", "2").await.expect(422);
+    node.stop().await;
+}
