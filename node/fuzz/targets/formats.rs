@@ -1,11 +1,13 @@
 //! Any bytes as a file of another program, the first one being its format: it is read or refused and comes to an end, and
-//! what is JSON in it is JSON. A name from it is a key, or refused as one.
+//! what is JSON in it is JSON. A name from it is a key, or refused as one. A document stays JSON when it is merged
+//! and split, and the lines of its fields can be looked up.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
 
-use self::import::formats::{Content, Format, Found, Options, read};
+use self::import::formats::{Content, Format, Found, Options, Syntax, read};
 use self::import::keys::Keys;
+use self::import::layers;
 use self::node::text::{self, TextReader};
 
 // The parsers find `text` under the name of its crate.
@@ -24,6 +26,8 @@ mod import {
     pub(crate) mod formats;
     #[expect(dead_code, reason = "the target needs no more of it")]
     pub(crate) mod keys;
+    #[expect(dead_code, reason = "the target needs no more of it")]
+    pub(crate) mod layers;
     mod records;
 }
 
@@ -39,6 +43,9 @@ fuzz_target!(|data: &[u8]| {
         let Ok(Found::Entry(entry)) = found else { continue };
         if let Content::Json(json) = &entry.content {
             assert!(kvs_core::json::check(json.get().as_bytes(), usize::MAX).is_ok());
+            if let Some(syntax) = Syntax::of_format(format).filter(|_| !options.split) {
+                check_layer(json.get(), syntax, &String::from_utf8_lossy(data));
+            }
         }
         if let Ok(key) = Keys::default().key(&entry.name) {
             assert_eq!(Keys::default().key(&key).as_ref(), Ok(&key));
@@ -47,3 +54,12 @@ fuzz_target!(|data: &[u8]| {
     assert!(count <= most);
     let _ = Format::detect("-", &String::from_utf8_lossy(data), options.split);
 });
+
+fn check_layer(json: &str, syntax: Syntax, text: &str) {
+    let Ok(Some(merged)) = layers::merge(&[json, json]) else { return };
+    for (key, part) in layers::split("top".to_owned(), &merged).into_iter().take(8) {
+        assert!(kvs_core::json::check(part.as_bytes(), usize::MAX).is_ok());
+        let path: Vec<_> = key.split('/').skip(1).map(str::to_owned).collect();
+        assert!(syntax.position(text, &path).is_none_or(|found| found.depth <= path.len()));
+    }
+}
