@@ -89,7 +89,7 @@ async fn release_0_2_still_replicates_with_this_one_in_every_role() {
 async fn the_deployments_of_a_node_of_the_last_release_are_undone_there_and_restored_after_its_upgrade()
  {
     let site = Site::new();
-    let [home] = site.cluster::<1>("");
+    let home = site.home(1, "clustering_enabled: false\n");
     let files = tempfile::tempdir().unwrap();
     let apply = |cart: &str, check: &str| {
         let schema = format!(r#"{{"minimum": {cart}}}"#);
