@@ -1,6 +1,7 @@
 // Guesses which values are secrets. Masking them protects against onlookers and screen shares; it is no access control.
+// The command line has these rules in `secrets.rs`. Both are tested against `node/tests/secret-examples.json`.
 
-/** These count anywhere in a name, as in `PGPASSWORD`. The command line has the same lists in `secrets.rs`. */
+/** These count anywhere in a name, as in `PGPASSWORD`. */
 const PARTS = /passw(or)?d|passphrase|secret(?!ar)|credential|(api|private|access)key|connectionstring/;
 /** These count only as whole words, so that `bypass` and `tokenizer` do not. */
 const WORDS = /^(pass|pwd|pw|dsn|bearer|authorization|tokens|.*token)$/;
@@ -23,7 +24,8 @@ export const isSecretKey = (key: string) => key.split("/").some(isSecretName);
 
 /** A word, and the sign that makes it a name in JSON, YAML, TOML, XML or a file of variables. */
 const NAMES = /([\w.-]+)([\\"']*\s*[:=\]>])?/g;
-const URL_WITH_PASSWORD = /:\/\/[^\s/:@]*:[^\s/@]+@/;
+const SECTION = /^[ \t"]*\[([^\]]*)\]/;
+const URL_WITH_PASSWORD = /:\/\/[^\n /:@]*:[^\n /@]*@/;
 
 /** Whether a text of any format has a field, directive or option with such a name, a private key, or a URL with a password. */
 export function containsSecret(text: string): boolean {
@@ -34,22 +36,24 @@ export function containsSecret(text: string): boolean {
     if (previous === "kind" && word === "Secret") return true;
     previous = word;
   }
-  return text.includes("PRIVATE KEY-----") || URL_WITH_PASSWORD.test(text) || linesOf(text).some(isSecretLine);
+  return /PRIVATE KEY-----|kind: Secret/.test(text) || URL_WITH_PASSWORD.test(text) || linesOf(text).some(isSecretLine);
 }
 
 /** JSON gets a line for each member, so that a sentence is not taken for a part of the next name. */
 const linesOf = (text: string) => text.split(/^[{[]/.test(text) ? /\n|[{[,] ?(?=")/ : "\n").flatMap(embeddedLines);
 
 /** A JSON string can have the lines of a file. */
-const embeddedLines = (line: string) => (line.includes("\\n") ? [line, ...line.split(/\\n|"/)] : [line]);
+const embeddedLines = (line: string) =>
+  line.includes("\\n") ? [line, ...line.split("\\n"), ...line.split(/\\n|"/)] : [line];
 
-/** The rules of `in_line` in `secrets.rs`: `API key: …`, `<password>…`, `--password …`, or a directive such as `password …`. */
+/** Finds `API key: …`, `[secrets]`, `<password>…`, `--password …`, or a directive such as `password …`. */
 function isSecretLine(line: string): boolean {
   // A quotation mark begins a JSON string, which is more likely a sentence.
   const directive = /^(?!")([^ \t]+)[ \t]/.exec(line.trim())?.[1] ?? "";
   const names = [
     directive,
     ...line.split(/[=:]/).slice(0, -1),
+    SECTION.exec(line)?.[1] ?? "",
     /name: (.*)/.exec(line)?.[1] ?? "",
     ...(line.match(/<[^<>]*>/g) ?? []),
   ];
@@ -59,5 +63,3 @@ function isSecretLine(line: string): boolean {
 /** Whether an argument of a program is an option such as `--password`, whose value is the next argument. */
 export const isSecretOption = (argument: string) =>
   argument.startsWith("-") && !argument.includes("=") && isSecretKey(argument);
-
-export const isSecret = (key: string, text: string) => isSecretKey(key) || containsSecret(text);

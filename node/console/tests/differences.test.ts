@@ -36,6 +36,7 @@ test("a field is secret by its name, a name above it or the name beside it", () 
   const text = "port: 1\nsecrets: {db: [2]}\nenv: [{name: API_TOKEN, value: 3}]";
   expect(lines(null, yaml(text)).filter((line) => line.endsWith("!"))).toEqual([
     ".secrets.db[0] undefined 2!",
+    '.env[0].name undefined "API_TOKEN"!',
     ".env[0].value undefined 3!",
   ]);
 });
@@ -44,6 +45,11 @@ test("an option such as --password masks its list of arguments", () => {
   const run = (option: string, value: number) => json(`{"args":["${option}",${value}],"port":${value}}`);
   expect(lines(run("--password", 1), run("--password", 2))).toEqual([".args[1] 1 2!", ".port 1 2"]);
   expect(lines(run("--size", 1), run("--size", 2))).toEqual([".args[1] 1 2", ".port 1 2"]);
+});
+
+test("what is secret in one version is masked in both", () => {
+  expect(lines(yaml("a: 1"), yaml("kind: Secret\nb: 1"))).toContain(".a 1 undefined!");
+  expect(lines(yaml("[--password, 1]"), { text: "none" })).toEqual([" [--password, 1] none!"]);
 });
 
 test("other text differs by line, and one secret masks all of its lines", () => {

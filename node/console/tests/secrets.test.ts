@@ -36,6 +36,9 @@ test("secrets in markup, directives and arguments are found, as by the command l
     "run '--api-key' x",
     '{"args":["--password","x"]}',
     "API key: x",
+    '[credential "shop"]\nx',
+    '"a\\n[credential \\"shop\\"]\\nx"',
+    "kind: SecretList",
     'passwords["db"] = x',
     "- name: Stripe key\n  value: x",
   ];
@@ -47,7 +50,7 @@ test("secrets in markup, directives and arguments are found, as by the command l
     "run --mode=password",
     "run --bypass x",
     "password\n",
-    ...["<", " ", "-", "a:"].map((part) => part.repeat(200_000)),
+    ...["<", " ", "-", "a:", "[", '"', "://", "\\n["].map((part) => part.repeat(200_000)),
   ];
   expect(open.filter(containsSecret)).toEqual([]);
 });

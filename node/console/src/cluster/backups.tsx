@@ -110,12 +110,12 @@ function BackUpNow({ isRunning, reload }: { isRunning: boolean; reload: () => vo
   );
 }
 
-function Download({ name }: { name: string }) {
+function Download({ backup: { name, encrypted } }: { backup: Backup }) {
   const { identity } = usePage();
   const download = useAction(async () => {
     // Unlike a buffer, a large blob is kept on the disk.
     const response = await identity.api.stream(`api/backups/${encodeURIComponent(name)}`);
-    save(await response.blob(), `${name}.tar.zst`);
+    save(await response.blob(), `${name}.tar.zst${encrypted ? ".age" : ""}`);
   });
   return (
     <>
@@ -153,7 +153,7 @@ function BackupTable({ backups, reload }: { backups: Backup[]; reload: () => voi
             <td>{backup.created ? <Time at={backup.created} /> : "unknown"}</td>
             <td>
               {typeof backup.records === "number" && `${count(backup.records, "record")}, `}
-              {size(backup.size)}
+              {size(backup.size)}, {backup.encrypted ? "encrypted" : "not encrypted"}
               {backup.damaged && (
                 <div class="refusal">
                   Damaged: <Name>{backup.damaged}</Name>
@@ -162,7 +162,7 @@ function BackupTable({ backups, reload }: { backups: Backup[]; reload: () => voi
             </td>
             {mayDownload && (
               <td>
-                <Download name={backup.name} />
+                <Download backup={backup} />
               </td>
             )}
             {mayDelete && (

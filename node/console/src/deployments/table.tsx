@@ -1,7 +1,7 @@
 // Current deployments with their commit, drift and delivery.
 import { useState } from "preact/hooks";
 import type { Deployment } from "../api/types";
-import { DeliveryDialog, type Drift, Tally, useDelivery } from "../timeline/delivery";
+import { DeliveryDialog, type Drift, Tally, useDelivery, WithheldNote } from "../timeline/delivery";
 import { KeyLink } from "../timeline/parts";
 import { Name, Time } from "../ui/parts";
 import { ACTIONS_TITLE, Table } from "../ui/table";
@@ -52,6 +52,7 @@ function Row({ deployment, onDetails }: { deployment: Deployment; onDetails: () 
       <td data-label="Drift">{known ? <DriftBadge drift={known.drift} /> : missing}</td>
       <td data-label="Delivery">
         <div class="row">{known?.groups.map((group) => <Tally key={group.title} {...group} />) ?? missing}</div>
+        {known && <WithheldNote withheld={known.withheld} />}
       </td>
       <td>
         <button type="button" class="quiet" aria-label={`Details of ${prefix}`} onClick={onDetails}>

@@ -1,6 +1,6 @@
 // What differs between two values: fields for JSON and YAML, lines for other text.
 import { containsSecret } from "../secrets";
-import { type Field, fieldsOf, type Tree } from "./fields";
+import { fieldsOf, type Tree } from "./fields";
 
 /** A value as text, with its structure if it has one. */
 export interface Document {
@@ -20,12 +20,16 @@ export interface Difference {
 /** `null` stands for a key without a value. The result is empty if only layout, order or comments differ. */
 export function compare(before: Document | null, after: Document | null): Difference[] {
   const isStructured = [before, after].every((side) => side === null || side.tree !== undefined);
-  return isStructured ? compareFields(before?.tree, after?.tree) : compareLines(before?.text, after?.text);
+  return isStructured ? compareFields(before?.tree, after?.tree) : compareLines(before, after);
 }
 
+/** Decides for all that cannot mask single fields. The text counts too, since it has the comments. */
+export const hasSecret = (document: Document | null) =>
+  document !== null &&
+  (containsSecret(document.text) || [...fieldsOf(document.tree).values()].some(({ isSecret }) => isSecret));
+
 function compareFields(before: Tree | undefined, after: Tree | undefined): Difference[] {
-  const fields = (tree: Tree | undefined) => (tree === undefined ? new Map<string, Field>() : fieldsOf(tree));
-  const [old, now] = [fields(before), fields(after)];
+  const [old, now] = [fieldsOf(before, after), fieldsOf(after, before)];
   return [...new Set([...old.keys(), ...now.keys()])].flatMap((place) => {
     const [from, to] = [old.get(place), now.get(place)];
     const isSecret = from?.isSecret === true || to?.isSecret === true;
@@ -33,11 +37,11 @@ function compareFields(before: Tree | undefined, after: Tree | undefined): Diffe
   });
 }
 
-function compareLines(before: string | undefined, after: string | undefined): Difference[] {
+function compareLines(before: Document | null, after: Document | null): Difference[] {
   // In an unknown format, a secret can go on in any line.
-  const isSecret = containsSecret(before ?? "") || containsSecret(after ?? "");
+  const isSecret = hasSecret(before) || hasSecret(after);
   const lines = (text: string | undefined) => text?.replace(/\r?\n$/, "").split(/\r?\n/) ?? [];
-  const [old, now] = [lines(before), lines(after)];
+  const [old, now] = [lines(before?.text), lines(after?.text)];
   const [removed, added] = [missingFrom(now, old), missingFrom(old, now)];
   const isOneLine = old.length <= 1 && now.length <= 1;
   return [...new Set([...removed.keys(), ...added.keys()])]

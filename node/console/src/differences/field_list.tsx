@@ -6,7 +6,7 @@ import { isSecretKey } from "../secrets";
 import { count, Failure, Name, size } from "../ui/parts";
 import { useResource } from "../ui/resource";
 import { Mask, RevealButton } from "../ui/secret";
-import { compare, type Difference, type Document, excerpt } from "./compare";
+import { compare, type Difference, type Document, excerpt, hasSecret } from "./compare";
 import { jsonTree } from "./fields";
 import "./differences.css";
 
@@ -20,18 +20,20 @@ interface Props extends Sides {
   path: string;
   /** Turns masking off, where the same values are in view anyway. */
   isOpen?: boolean;
+  /** Masks all fields. */
+  isPrivate?: boolean;
 }
 
 /** Differences that are shown at first, and that each click adds. */
 const FIRST = 6;
 const MORE = 200;
 
-export function FieldList({ path, old, now, isOpen = false }: Props) {
+export function FieldList({ path, old, now, isOpen = false, isPrivate = false }: Props) {
   const [isRevealed, setRevealed] = useState(false);
   const [most, setMost] = useState(FIRST);
   const { data, error } = useResource(`${old?.uuid} ${now?.uuid}`, () => differencesOf({ old, now }));
   if (data === undefined) return error === undefined ? <p class="soft">Loading…</p> : <Failure error={error} />;
-  const isSecret = (difference: Difference) => !isOpen && (difference.isSecret || isSecretKey(path));
+  const isSecret = (difference: Difference) => !isOpen && (isPrivate || difference.isSecret || isSecretKey(path));
   const shown = data.slice(0, most);
   const isRetyped = old !== null && now !== null && old.contentType !== now.contentType;
   return (
@@ -81,8 +83,18 @@ async function differencesOf({ old, now }: Sides): Promise<Difference[]> {
   return [{ place: "", before: describe(old), after: describe(now), isSecret: false }];
 }
 
+type Content = Pick<Value, "bytes" | "contentType">;
+
+/** Whether to mask a whole value, which a preview lays out as `shown`. */
+export async function isSecretValue(key: string, value: Content | null, shown: string): Promise<boolean> {
+  if (isSecretKey(key) || hasSecret({ text: shown })) return true;
+  // The characters beside a hexadecimal dump can be read, such as those of a file in Latin-1.
+  const dumped = new TextDecoder().decode(value?.bytes.subarray(0, shown.length));
+  return hasSecret((value && (await documentOf(value))) ?? { text: dumped });
+}
+
 /** Returns `undefined` if the value is not text. */
-export async function documentOf({ bytes, contentType }: Value): Promise<Document | undefined> {
+export async function documentOf({ bytes, contentType }: Content): Promise<Document | undefined> {
   const text = decode(bytes);
   if (text === undefined) return undefined;
   const syntax = syntaxOf(contentType);

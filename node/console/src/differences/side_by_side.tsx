@@ -2,24 +2,29 @@
 import { useMemo, useState } from "preact/hooks";
 import { DifferenceView } from "../keys/text";
 import { formOf, hexLines, type Value } from "../keys/value";
-import { isSecret } from "../secrets";
-import { FieldList, type Sides } from "./field_list";
+import { Loading } from "../ui/parts";
+import { useResource } from "../ui/resource";
+import { FieldList, isSecretValue, type Sides } from "./field_list";
 
 /** Values with secrets appear only on request. Until then, there is the list of their differences. */
-export function SideBySide({ path, old, now }: Sides & { path: string }) {
+export function SideBySide({ path, old, now, isPrivate = false }: Sides & { path: string; isPrivate?: boolean }) {
   const [isRevealed, setRevealed] = useState(false);
   const [left, right] = useMemo(() => [side(old, "Old value"), side(now, "New value")], [old, now]);
-  const hasSecret = useMemo(() => isSecret(path, `${left.text}\n${right.text}`), [path, left, right]);
+  const { data: hasSecret, error } = useResource(
+    `${path} ${old?.uuid} ${now?.uuid}`,
+    async () => (await isSecretValue(path, old, left.text)) || isSecretValue(path, now, right.text),
+  );
+  if (hasSecret === undefined && error === undefined) return <Loading />;
   // The editor keeps the texts that it began with.
   const sides = <DifferenceView key={`${old?.uuid} ${now?.uuid}`} old={left} now={right} />;
-  if (!hasSecret) return sides;
+  if (hasSecret === false && !isPrivate) return sides;
   return (
     <>
       <label class="choice">
         <input type="checkbox" checked={isRevealed} onChange={() => setRevealed(!isRevealed)} /> Show both values in
         full, with their secrets
       </label>
-      {isRevealed ? sides : <FieldList path={path} old={old} now={now} />}
+      {isRevealed ? sides : <FieldList path={path} old={old} now={now} isPrivate={isPrivate} />}
     </>
   );
 }

@@ -4,8 +4,8 @@ import { accountLink } from "../accounts/members";
 import { type ApiError, ifThere, keyRoute } from "../api/client";
 import type { Conflict } from "../api/types";
 import { curlPages, kvs } from "../commands";
+import { isSecretValue } from "../differences/field_list";
 import { type Place, placeLink } from "../router";
-import { isSecret } from "../secrets";
 import { usePage } from "../ui/context";
 import { Command, Empty, Failure, Loading, Name, Time } from "../ui/parts";
 import { useResource } from "../ui/resource";
@@ -126,12 +126,15 @@ const EXCERPT = 60;
 
 function Side({ path, version }: { path: string; version: Conflict["lost"] }) {
   const text = version.data === undefined ? version.content_type : JSON.stringify(version.data);
+  const { data: isSecret = true } = useResource(`${path} ${text}`, () =>
+    isSecretValue(path, { bytes: new TextEncoder().encode(text ?? ""), contentType: "application/json" }, ""),
+  );
   return (
     <div>
       {version.op === "delete" && "a delete"}
       {!version.op && "a value that is no longer kept"}
       {version.op === "put" && typeof text === "string" && (
-        <Masked of={path} isSecret={version.data !== undefined && isSecret(path, text)}>
+        <Masked of={path} isSecret={version.data !== undefined && isSecret}>
           <code>
             <Name>{text.length > EXCERPT ? `${text.slice(0, EXCERPT)}…` : text}</Name>
           </code>

@@ -7,7 +7,6 @@ import { curlPages, kvs } from "../commands";
 import { FolderState } from "../deployments/folder_state";
 import { may } from "../identity";
 import { placeLink } from "../router";
-import { isSecret } from "../secrets";
 import { usePage } from "../ui/context";
 import { Command, Empty, Failure, Loading, Name, size, Time } from "../ui/parts";
 import { useRefresh, useResource } from "../ui/resource";
@@ -16,7 +15,7 @@ import { CopyKey, DeleteFolder, NewKey } from "./dialogs";
 import { Export } from "./export";
 import { Import } from "./import";
 import type { Rights } from "./rights";
-import { useShortValues } from "./short_values";
+import { type ShortText, useShortValues } from "./short_values";
 
 interface Props {
   path: string;
@@ -172,7 +171,7 @@ function Items({ items }: { items: ListItem[] }) {
                 <>
                   <td class="short-value">
                     {values.get(uuid) ? (
-                      <ShortValue path={key} text={values.get(uuid) ?? ""} />
+                      <ShortValue path={key} {...values.get(uuid)} />
                     ) : (
                       length !== undefined && (
                         <span class="soft">
@@ -193,8 +192,8 @@ function Items({ items }: { items: ListItem[] }) {
   );
 }
 
-const ShortValue = ({ path, text }: { path: string; text: string }) => (
-  <Masked of={path} isSecret={isSecret(path, text)}>
+const ShortValue = ({ path, text = "", isSecret = true }: Partial<ShortText> & { path: string }) => (
+  <Masked of={path} isSecret={isSecret}>
     <code title={text}>
       <Name>{text}</Name>
     </code>

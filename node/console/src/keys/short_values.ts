@@ -3,6 +3,7 @@ import { findNodeAtLocation, parseTree } from "jsonc-parser";
 import { useRef } from "preact/hooks";
 import type { Api } from "../api/client";
 import type { BatchResponse, ListItem } from "../api/types";
+import { isSecretValue } from "../differences/field_list";
 import { useApi } from "../ui/context";
 import { useResource } from "../ui/resource";
 import { decode, fromBase64 } from "./value";
@@ -10,10 +11,15 @@ import { decode, fromBase64 } from "./value";
 const MAX_BYTES = 120;
 const BATCH = 100;
 
+export interface ShortText {
+  text: string;
+  isSecret: boolean;
+}
+
 /** Returns texts by the ids of their versions. Each version is read once. Long and binary values have no text. */
-export function useShortValues(items: ListItem[]): ReadonlyMap<string, string | undefined> {
+export function useShortValues(items: ListItem[]): ReadonlyMap<string, ShortText | undefined> {
   const api = useApi();
-  const known = useRef(new Map<string, string | undefined>());
+  const known = useRef(new Map<string, ShortText | undefined>());
   const short = items.flatMap(({ key, uuid, size = 0 }) => (uuid && size <= MAX_BYTES ? [{ key, uuid }] : []));
   const versions = new Set(short.map(({ uuid }) => uuid));
   useResource([...versions].join(), async (signal) => {
@@ -40,5 +46,15 @@ async function readTexts(api: Api, keys: string[], signal: AbortSignal) {
     const data = tree && findNodeAtLocation(tree, ["items", at, "data"]);
     return data && body.slice(data.offset, data.offset + data.length);
   };
-  return new Map(keys.map((key, at) => [key, textAt(at)?.replace(/\s*\n\s*/g, " ")]));
+  const texts = new Map<string, ShortText | undefined>();
+  for (const [at, key] of keys.entries()) {
+    const whole = textAt(at);
+    const value = {
+      bytes: new TextEncoder().encode(whole),
+      contentType: items[at]?.content_type ?? "application/json",
+    };
+    const text = whole?.replace(/\s*\n\s*/g, " ");
+    texts.set(key, text ? { text, isSecret: await isSecretValue(key, value, text) } : undefined);
+  }
+  return texts;
 }

@@ -5,6 +5,7 @@ import type { Deployment } from "../api/types";
 import { kvs } from "../commands";
 import { DeploymentTable } from "../deployments/table";
 import { FieldList } from "../differences/field_list";
+import { usePrivate } from "../keys/private";
 import { go, placeLink } from "../router";
 import { isSecretKey } from "../secrets";
 import { KeyLink } from "../timeline/parts";
@@ -84,13 +85,14 @@ function Row({ from, to, prefixes }: Pair & { prefixes: Prefixes }) {
   const keys = [from, to].flatMap((entry) => entry?.key ?? []);
   // If one of the keys is named like a secret, both values are masked.
   const path = keys.find(isSecretKey) ?? keys[0] ?? "";
+  const isPrivate = usePrivate(keys);
   return (
     <li>
       {from && <KeyLink path={from.key} tab="value" />}
       {from && to && " → "}
       {to && <KeyLink path={to.key} tab="value" />}
       {keys.length === 1 && <Name>{` not found in ${from ? prefixes.to : prefixes.from}`}</Name>}
-      <FieldList path={path} old={from?.value ?? null} now={to?.value ?? null} />
+      <FieldList path={path} old={from?.value ?? null} now={to?.value ?? null} isPrivate={isPrivate} />
     </li>
   );
 }

@@ -3,6 +3,7 @@ import { useState } from "preact/hooks";
 import type { Api } from "../api/client";
 import { kvs } from "../commands";
 import { documentOf } from "../differences/field_list";
+import { usePrivate } from "../keys/private";
 import { decode } from "../keys/value";
 import { isSecretKey } from "../secrets";
 import { KeyLink, ShortList } from "../timeline/parts";
@@ -73,12 +74,7 @@ function Results({ path, query: { text, ignoresCase } }: { path: string; query: 
         nouns={["matching key", "matching keys"]}
         start={readerOf(path)}
         step={(reader, signal) => searchNext(api, reader, pattern, signal)}
-        row={({ key, matches }) => (
-          <li key={key}>
-            <KeyLink path={key} tab="value" />
-            <ShortList items={matches} noun="place" row={(match) => <Line key={match.place} path={key} {...match} />} />
-          </li>
-        )}
+        row={({ key, matches }) => <Row key={key} path={key} matches={matches} />}
       />
       <Command lines={() => ({ kvs: line })} />
     </div>
@@ -102,10 +98,23 @@ async function searchNext(
   return { position, result: matches.length > 0 ? { key: entry.key, matches } : undefined };
 }
 
+function Row({ path, matches }: { path: string; matches: Match[] }) {
+  const masksAll = usePrivate([path]) || isSecretKey(path);
+  const line = (match: Match) => (
+    <Line key={match.place} path={path} {...match} isSecret={masksAll || match.isSecret} />
+  );
+  return (
+    <li>
+      <KeyLink path={path} tab="value" />
+      <ShortList items={matches} noun="place" row={line} />
+    </li>
+  );
+}
+
 const Line = ({ path, place, parts: [before, found, after], isSecret }: Match & { path: string }) => (
   <li class="key">
     <span class="soft">{place !== "" && <Name>{`${place}: `}</Name>}</span>
-    <Masked of={`${path} ${place}`} isSecret={isSecret || isSecretKey(path)}>
+    <Masked of={`${path} ${place}`} isSecret={isSecret}>
       <Name>{before}</Name>
       <mark>
         <Name>{found}</Name>

@@ -22,18 +22,19 @@ export interface Drift {
   keys: string[];
 }
 
-/** Follows the delivery until it is complete. The drift is known only for the current deployment. */
+/** Follows the delivery until it is complete. Drift and withheld keys are known only for the current deployment. */
 export function useDelivery(deployment: Deployment, every = REFRESH) {
   const api = useApi();
   const { prefix, id, current } = deployment;
   // Verifying reads all keys of the prefix, so it happens once each time that the deployment is loaded.
-  const verified = useRef<{ deployment: Deployment; drift: Drift | undefined }>(undefined);
+  const verified = useRef<{ deployment: Deployment; delivery: Delivery }>(undefined);
   const isDue = current && verified.current?.deployment !== deployment;
   const resource = useResource(idOf(deployment), async (signal) => {
     const query = { id, verify: isDue || undefined };
     const delivery: Delivery = await api.json(keyRoute(prefix, "_delivery"), { query, signal });
-    if (isDue) verified.current = { deployment, drift: driftOf(delivery) };
-    return { groups: groupsOf(delivery), drift: delivery.current === id ? verified.current?.drift : undefined };
+    if (isDue) verified.current = { deployment, delivery };
+    const found = delivery.current === id ? verified.current?.delivery : undefined;
+    return { groups: groupsOf(delivery), drift: found && driftOf(found), withheld: found?.withheld ?? [] };
   });
   const { data, loading, error, reload } = resource;
   const mustVerify = isDue && !loading && error === undefined;
@@ -56,12 +57,22 @@ export const Tally = ({ title, total, lacking }: Group) => (
 
 const NAMED = 3;
 
+const someOf = (names: string[]) =>
+  names.slice(0, NAMED).join(", ") + (names.length > NAMED ? ` and ${count(names.length - NAMED, "other")}` : "");
+
+/** This can be intended, so it is no warning. */
+export const WithheldNote = ({ withheld }: { withheld: { edge: string }[] }) =>
+  withheld.length > 0 && (
+    <span class="soft">
+      <Name>{`Keys withheld from ${someOf(withheld.map(({ edge }) => edge))}`}</Name>
+    </span>
+  );
+
 export function DeliverySummary(props: { deployment: Deployment; onRestore: (() => void) | undefined }) {
   const { data, error } = useDelivery(props.deployment);
   if (error !== undefined) return <p class="soft">The delivery is not known. {error.message}</p>;
   if (data === undefined) return <p class="soft">Loading…</p>;
   const lacking = data.groups.flatMap((group) => group.lacking).map(({ name }) => name);
-  const others = lacking.length > NAMED ? ` and ${count(lacking.length - NAMED, "other")}` : "";
   return (
     <>
       <p class={isUnchecked(props.deployment) ? "row delivery unchecked" : "row delivery"}>
@@ -69,7 +80,8 @@ export function DeliverySummary(props: { deployment: Deployment; onRestore: (() 
         {data.groups.map((group) => (
           <Tally key={group.title} {...group} />
         ))}
-        {lacking.length > 0 && <Name>{`Not confirmed by ${lacking.slice(0, NAMED).join(", ")}${others}`}</Name>}
+        {lacking.length > 0 && <Name>{`Not confirmed by ${someOf(lacking)}`}</Name>}
+        <WithheldNote withheld={data.withheld} />
       </p>
       {data.drift?.exists && (
         <p class="advice">
@@ -126,6 +138,20 @@ export function DeliveryDialog({ deployment, onClose }: { deployment: Deployment
           />
         </div>
       ))}
+      {data !== undefined && data.withheld.length > 0 && (
+        <div class="delivery-group">
+          <p class="soft">These edges do not get all keys that this deployment has written. That may be intended.</p>
+          <ShortList
+            items={data.withheld}
+            noun="edge"
+            row={({ edge, key }) => (
+              <li key={edge}>
+                <Name>{edge}</Name> may not read <KeyLink path={key} tab="access" />
+              </li>
+            )}
+          />
+        </div>
+      )}
       <Command lines={() => readLines(identity, deployment, "status")} />
     </Dialog>
   );

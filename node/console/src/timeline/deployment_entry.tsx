@@ -138,7 +138,7 @@ export function ChangeList({ changes, onCompare }: { changes: Change[]; onCompar
             </button>
           )}
         </div>
-        <ChangeFields change={change} />
+        <ChangeFields change={change} byMode />
       </li>
     );
   };

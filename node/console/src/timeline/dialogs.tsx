@@ -46,7 +46,7 @@ export function OpenedDialog({ opened, path, now, open, onChange }: Props) {
     case "change":
       return (
         <Dialog title="Before and after this change" onClose={onClose} wide>
-          <ChangeSides change={opened.change} />
+          <ChangeSides change={opened.change} byMode />
         </Dialog>
       );
     case "since":

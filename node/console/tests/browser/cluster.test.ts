@@ -1,9 +1,9 @@
 // The page about the cluster, on real nodes that fail and come back.
 import { randomBytes } from "node:crypto";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { close, closeBrowser, open } from "./browser";
 import { fail, lines, run } from "./lines";
 import { clusterFile, startNode, type TestNode } from "./node";
@@ -92,6 +92,23 @@ test("a backup is made, listed and downloaded", async () => {
   const download = page.waitForEvent("download");
   await page.getByRole("button", { name: /^Download kvs-/ }).click();
   expect(first.kvs("backup", "verify", await (await download).path())).toContain("is valid");
+  expect((await download).suggestedFilename()).toMatch(/\.tar\.zst$/);
+  await page.getByRole("cell", { name: /, not encrypted$/ }).waitFor();
+  await close(page);
+});
+
+test("an encrypted backup is marked, and downloaded as a file for age", async () => {
+  const node = await startNode({
+    backup_recipients: ["age14thv2xms48m9gr59n6rs4qjwtjxvkrpyhck43tewzufrqmg54gpsqpqnw6"],
+  });
+  onTestFinished(node.stop);
+  const page = await open(node, "#/cluster");
+  await page.getByRole("button", { name: /Back up now/ }).click();
+  await page.getByRole("cell", { name: /, encrypted$/ }).waitFor();
+  const download = page.waitForEvent("download");
+  await page.getByRole("button", { name: /^Download kvs-/ }).click();
+  expect((await download).suggestedFilename()).toMatch(/^kvs-.*\.tar\.zst\.age$/);
+  expect(readFileSync(await (await download).path(), "latin1")).toMatch(/^age-encryption\.org\/v1\n/);
   await close(page);
 });
 

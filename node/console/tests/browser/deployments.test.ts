@@ -280,6 +280,29 @@ test("the delivery names the nodes and edges that lack a deployment", async () =
   await close(page);
 });
 
+test("the delivery names the edges from which keys are withheld", async () => {
+  const hub = await startNode();
+  onTestFinished(hub.stop);
+  for (const at of "123456") hub.kvs("edge", "invite", `till-${at}`, "--pull", "shop", "--hub", hub.url);
+  await deployAt(hub, "shop", { id: "d-1" }, { "secrets/db": "1" });
+  hub.kvs("chmod", "cdwr--------", "shop/secrets");
+  await deployAt(hub, "shop", { id: "d-2" }, { open: "1", "secrets/db": "2" });
+  const page = await open(hub, "#/keys/shop?tab=timeline");
+  const note = page.getByText(/^Keys withheld from till-., till-., till-. and 3 others$/);
+  await note.waitFor();
+  // The note outlasts the requests that do not verify.
+  await page.waitForResponse(/_delivery\?id=d-2$/);
+  await settled(page);
+  expect(await note.count()).toBe(1);
+  await visit(page, "#/deployments");
+  await note.waitFor();
+  await page.getByRole("button", { name: "Details of shop" }).click();
+  await page.getByRole("button", { name: "Show 1 more edge" }).click();
+  await expect.poll(() => page.getByText(/^till-. may not read shop\/secrets\/db$/).count()).toBe(6);
+  expect(await accessibilityFaults(page)).toEqual([]);
+  await close(page);
+});
+
 test("the command lines show deployments and roll them back", async () => {
   const page = await twoDeployments("team/lines");
   const dialog = page.getByRole("dialog");

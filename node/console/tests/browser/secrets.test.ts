@@ -1,6 +1,8 @@
 // Values that look like secrets stay out of lists until they are revealed.
+import type { Route } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { accessibilityFaults, close, closeBrowser, open, settled } from "./browser";
+import { accessibilityFaults, close, closeBrowser, open, settled, visit } from "./browser";
+import { deploy } from "./deploy";
 import { startNode, type TestNode } from "./node";
 
 let node: TestNode;
@@ -47,5 +49,57 @@ test("the timeline masks only the secret fields, and its comparison asks first",
   await page.keyboard.press("Escape");
   await newest.getByRole("button", { name: "Reveal" }).click();
   await expect.poll(differences).toContain('~ .apiKey: "hunter2" → "hunter3"');
+  await close(page);
+});
+
+test("deployments, comparisons and searches mask what others may not read, and folders do not", async () => {
+  await deploy(node, "shop", { id: "d-1" }, { "closed/a": '"hunter4"', "closed/b": '"hunter5"', gone: '"hunt-gone"' });
+  node.kvs("chmod", "cdwr---r----", "shop/closed");
+  await deploy(
+    node,
+    "shop",
+    { id: "d-2" },
+    { "closed/a": '"hunter6"', "closed/b": null, gone: null, open: '"hunt-open"' },
+  );
+  node.kvs("put", "copy/closed/a", '"hunter7"');
+  const page = await open(node, "#/keys/shop?tab=timeline");
+  const showsOnly = async (text: string) => {
+    await page.getByText(text).first().waitFor();
+    await settled(page);
+    expect(await page.getByText("hunter").allTextContents()).toEqual([]);
+  };
+  await showsOnly("hunt-gone");
+  for (const [name, text] of [
+    ["Compare", "Show both values in full"],
+    ["Roll back…", "to delete"],
+  ] as const) {
+    await page.locator(".entry", { hasText: "d-2" }).getByRole("button", { name }).first().click();
+    await showsOnly(text);
+    await page.keyboard.press("Escape");
+  }
+  await visit(page, "#/deployments?tab=compare&from=copy&to=shop");
+  await showsOnly("hunt-open");
+  await visit(page, "#/keys/shop?tab=search");
+  await page.getByLabel("Text in values").fill("hunt");
+  await page.keyboard.press("Enter");
+  await showsOnly("hunt-open");
+  await page.getByRole("button", { name: "Reveal shop/closed/a" }).click();
+  await page.getByText("hunter6").waitFor();
+  await visit(page, "#/keys/shop/closed");
+  await page.getByText("hunter6").waitFor();
+  await close(page);
+});
+
+test("a value is masked until its mode is known, which is requested only for the rows that are shown", async () => {
+  await deploy(node, "long", { id: "d-1" }, Object.fromEntries([..."abcdefgh"].map((name) => [name, '"plain"'])));
+  const page = await open(node, "#/keys");
+  const waiting: Route[] = [];
+  await page.route("**/kv/long/*/_metadata", (route) => void waiting.push(route));
+  await page.goto(`${node.url}/console/#/keys/long?tab=timeline`);
+  const masks = () => page.getByRole("img", { name: "masked" }).count();
+  await expect.poll(async () => [await masks(), waiting.length]).toEqual([5, 5]);
+  await Promise.all(waiting.map((route, at) => (at === 0 ? route.fulfill({ status: 403 }) : route.continue())));
+  await settled(page);
+  expect([await masks(), waiting.length]).toEqual([1, 5]);
   await close(page);
 });
