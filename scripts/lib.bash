@@ -123,6 +123,13 @@ conda_tool() {
   printf '%s\n' "$folder/bin/$1"
 }
 
+# Adds `sops` and `age` to the PATH. Debian lacks the first, and its `age` has no post-quantum keys.
+use_sops() {
+  local program
+  program=$(conda_tool sops go-sops=3.13.1 age=1.3.1)
+  PATH=${program%/*}:$PATH
+}
+
 consul=(consul consul=1.7.3)
 helm=(helm helm.sh/helm/v4 v4.3.1)
 # The oldest Helm that can take over existing objects.

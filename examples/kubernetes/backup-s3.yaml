@@ -11,6 +11,7 @@ spec:
   config:
     backup_target: s3://backups/db
     backup_retention: 7d
+    # backup_recipients: [age1…, age1…]   # public keys from age-keygen, which encrypt the backups
     backup_s3:
       endpoint: https://s3.example.org
       region: eu-central-1

@@ -8,7 +8,8 @@ use kube::runtime::controller::{Action, Controller};
 use kube::runtime::events::EventType;
 use kube::runtime::watcher;
 use kube::{Error, ResourceExt as _};
-use kvs_client::{Backup, BackupStarted, BackupStatus, Backups};
+use kvs_client::BackupStarted;
+use kvs_client::full::{Backup, BackupStatus, Backups};
 use kvs_operator_core::backup::{self, BackupStep, FinishedBackup, NodeBackups, SourceCluster};
 use kvs_operator_core::crd::{BackupPhase, KvsBackup, KvsBackupStatus};
 use kvs_operator_core::names::Names;
@@ -227,5 +228,5 @@ async fn list(node: &NodeApi<'_>) -> Result<Vec<FinishedBackup>, ApiError> {
 
 fn made(backup: Backup, took: Option<u64>) -> FinishedBackup {
     let done: Option<UnixMillis> = backup::finished_at(backup.created, took);
-    FinishedBackup { name: backup.name, size: backup.size, done }
+    FinishedBackup { name: backup.name, size: backup.size, is_encrypted: backup.encrypted, done }
 }

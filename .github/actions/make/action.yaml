@@ -12,7 +12,7 @@ runs:
         key: ${{ inputs.target }}-${{ runner.arch }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', 'rust-toolchain.toml') }}
     - uses: actions/setup-go@v6
       with: { go-version: stable, cache: false }
-    - if: inputs.target == 'test-interop' || inputs.target == 'test-packages'
+    - if: contains(fromJSON('["test-interop", "test-packages", "test-system", "test-docs"]'), inputs.target)
       uses: mamba-org/setup-micromamba@v2
     - if: startsWith(inputs.target, 'e2e')
       uses: helm/kind-action@v1

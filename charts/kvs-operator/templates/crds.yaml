@@ -1291,9 +1291,9 @@ spec:
                         nullable: true
                         type: string
                       secretName:
-                        description: >-
-                          Name of a Secret with the access key id under `id` and the secret access key
-                          under `secret`.
+                        description: |-
+                          Name of a Secret with the access key id under `id` and the secret access key under `secret`. For an
+                          encrypted backup, it also has a private key of age under `age-key`.
                         maxLength: 253
                         minLength: 1
                         type: string
@@ -1369,6 +1369,11 @@ spec:
                       Requires authentication for keys, and enables administration of users and
                       tokens. If it is off, anyone who reaches the port can read and write all keys.
                     type: boolean
+                  backup_recipients:
+                    description: "Public keys of age, such as `age1…`, for which new backups are encrypted. Each of their private keys can restore them, and nothing else can, so name two. Default: backups are not encrypted."
+                    items:
+                      type: string
+                    type: array
                   backup_retention:
                     description: "Age after which a backup of this node is deleted, if there is a newer one. Longer: more disk space. Allowed: 1h to 36500d."
                     maxLength: 32
@@ -3170,6 +3175,9 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - jsonPath: .status.encrypted
+      name: Encrypted
+      type: boolean
     - jsonPath: .status.message
       name: Message
       priority: 1
@@ -3210,6 +3218,10 @@ spec:
                 description: Name of the backup, for `kvs backup restore`.
                 nullable: true
                 type: string
+              encrypted:
+                description: Whether it is encrypted for the `backup_recipients` of the cluster's `config`.
+                nullable: true
+                type: boolean
               finished:
                 description: When the backup succeeded or failed.
                 format: date-time

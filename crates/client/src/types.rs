@@ -40,7 +40,7 @@ pub use self::{
         User, UserPatch, WhoAmI,
     },
     audit::{AuditEntry, AuditHead, AuditPage, AuditPeer},
-    backup::{Backup, BackupFailure, BackupProgress, BackupStarted, BackupStatus, Backups},
+    backup::{BackupFailure, BackupProgress, BackupStarted},
     batch::{BatchItem, BatchOutcome, BatchResponse, BatchResult, ParsedFile},
     change::{FullChange, PolledChanges},
     cluster::{
@@ -66,9 +66,9 @@ pub use self::{
     },
     problem::{Absence, PROBLEM_CONTENT_TYPE, Problem, SESSION_BEHIND, SESSION_INVALID},
     released::{
-        BatchRequest, ClusterStatus, Conflict, ConflictVersion, Delivery, Deployment,
-        DeploymentDetails, DeploymentRequest, Duties, DutyOrder, DutyRequest, Health, PeerStatus,
-        Revision,
+        Backup, BackupStatus, Backups, BatchRequest, ClusterStatus, Conflict, ConflictVersion,
+        Delivery, Deployment, DeploymentDetails, DeploymentRequest, Duties, DutyOrder, DutyRequest,
+        Health, PeerStatus, Revision,
     },
     transfer::{TransferRequest, Transferred},
     validation::{SchemaItem, Validation, Violation},
@@ -79,6 +79,7 @@ pub use self::{
 ///
 /// [`Client::full`](crate::Client::full) requests them. The types with the same names outside of this module never change.
 pub mod full {
+    pub use super::backup::{Backup, BackupStatus, Backups};
     pub use super::batch::BatchRequest;
     pub use super::cluster::{ClusterStatus, Health, PeerStatus};
     pub use super::conflict::{Conflict, ConflictVersion};

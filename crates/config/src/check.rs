@@ -9,6 +9,7 @@ use crate::{
     issuer::check_address,
     load::Effective,
     quantity::Size,
+    recipient,
     schedule::Schedule,
     settings::Settings,
     site::check_link,
@@ -51,6 +52,7 @@ pub(crate) fn refusals(effective: &Effective) -> impl Iterator<Item = Problem> {
         ("limits.answer_size", fits_value(settings, settings.limits.answer_size)),
         ("backup_schedule", malformed("schedule", &settings.backup_schedule, Schedule::from_str)),
         ("backup_target", malformed(place, &settings.backup_target, BackupTarget::from_str)),
+        ("backup_recipients", recipient::refusal(&settings.backup_recipients)),
         ("backup_s3.endpoint", malformed(place, &s3.endpoint, check_endpoint)),
         (
             "backup_s3.metadata_endpoint",

@@ -16,6 +16,7 @@ mod memory;
 mod path;
 mod print;
 mod quantity;
+mod recipient;
 mod reload;
 mod renamed;
 mod schedule;

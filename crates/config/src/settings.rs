@@ -330,6 +330,10 @@ settings! {
         /// Location of backups: a folder, or `s3://bucket/prefix` (see `backup_s3`). Default: backups in
         /// `data_dir`, which are lost with the disk.
         backup_target: Option<String> = None;
+
+        /// Public keys of age, such as `age1…`, for which new backups are encrypted. Each of their private keys can
+        /// restore them, and nothing else can, so name two. Default: backups are not encrypted.
+        backup_recipients: Vec<String> = Vec::new();
     }
 
     groups {

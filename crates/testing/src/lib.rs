@@ -4,6 +4,7 @@
 
 #![expect(clippy::print_stdout, reason = "tests print their seeds and results")]
 
+pub mod age;
 pub mod ledger;
 pub mod seed;
 pub mod sessions;

@@ -1,7 +1,8 @@
 //! Backups of a running node, one at a time, on demand and by schedule.
 //!
 //! A backup `NAME` consists of two files: `NAME.tar.zst` with the files of the store, and `NAME.manifest.json` with
-//! their hashes. The manifest is written last, so that an unfinished backup is none.
+//! their hashes. The manifest is written last, so that an unfinished backup is none. With `backup_recipients`, the first
+//! file is [encrypted](encryption), and is named `NAME.tar.zst.age`.
 //!
 //! A backup copies files instead of exporting values. This takes one pass, keeps the history, and is restored as fast
 //! as the disk writes.
@@ -12,6 +13,7 @@
 mod archive;
 mod catalog;
 mod create;
+mod encryption;
 pub mod image;
 mod loose;
 mod manifest;
@@ -30,7 +32,8 @@ use std::io::Read;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use kvs_client::{Backup, BackupFailure, BackupProgress, BackupStatus};
+use kvs_client::full::{Backup, BackupStatus};
+use kvs_client::{BackupFailure, BackupProgress};
 use kvs_config::{Schedule, Settings};
 use kvs_core::UnixMillis;
 use kvs_core::causes::with_causes;
@@ -42,14 +45,16 @@ use tokio::runtime::Handle;
 pub use archive::{DamageError, Progress, check_checksum};
 pub use catalog::{CatalogError, Found, find, unpack};
 pub use create::{CreateError, create_in};
+pub use encryption::{Decrypted, KeyError, is_encrypted};
 use kvs_system::time::monotonic;
 pub use loose::{LooseArchive, LooseError};
 pub use manifest::{Manifest, ManifestError};
 pub use name::BackupName;
 pub use restore::{
-    RestoreError, RestoreOptions, Restored, check_restore_finished, forget_restore, restore, verify,
+    RestoreError, RestoreOptions, Restored, check_restore_finished, forget_restore, private_folder,
+    restore, verify,
 };
-use storage::{BackupStorage, BackupStorageError};
+use storage::{BackupStorage, BackupStorageError, Stored};
 
 use crate::database::Database;
 
@@ -152,20 +157,25 @@ impl Backups {
         catalog::find(&*self.storage)
     }
 
-    /// The archive of a backup and its size, if it exists. Blocks.
+    /// The archive of a backup with its name and size, if it exists. Blocks.
     pub fn open_archive(
         &self,
         name: &BackupName,
-    ) -> Result<Option<(impl Read + Send + use<>, u64)>, BackupStorageError> {
-        let found = self.storage.list()?.into_iter().find(|stored| stored.file == name.archive());
+    ) -> Result<Option<(impl Read + Send + use<>, Stored)>, BackupStorageError> {
+        let files = self.storage.list()?.into_iter();
+        let found = files
+            .filter(|it| BackupName::of_archive(&it.file).as_ref() == Some(name))
+            .min_by_key(|it| it.file.len());
         let Some(stored) = found else { return Ok(None) };
-        if catalog::read_manifest(&*self.storage, name)
-            .is_ok_and(|it| it.archive.size != stored.size)
-        {
+        let manifest = catalog::read_manifest(&*self.storage, name).ok();
+        let is_encrypted = stored.file != name.archive();
+        let complete =
+            manifest.and_then(|it| catalog::complete_size(&*self.storage, name, is_encrypted, &it));
+        if complete.is_some_and(|size| size != stored.size) {
             let what = format!("serve {name}, whose size does not match its manifest, from");
             return Err(BackupStorageError::failed(&self.storage, what, "the backup is damaged"));
         }
-        Ok(Some((self.storage.open(&stored.file)?, stored.size)))
+        Ok(Some((self.storage.open(&stored.file)?, stored)))
     }
 
     /// Deletes a backup, and returns whether it existed. Blocks.
@@ -232,22 +242,25 @@ impl Backups {
                     storage: &*backups.storage,
                     name: &name,
                     node_name: &database.name(),
+                    recipients: &database.settings().backup_recipients,
                     at,
                     stop: database.lifecycle().ending_tasks(),
                     progress: &progress,
                 };
                 backups.remove_interrupted(&database);
                 let made = create::create(&options)?;
-                backups.delete_old(&database, &name)?;
+                backups.delete_old(&database, &name, &made)?;
                 Ok::<_, CreateError>(made)
             }
         });
         match making.await {
-            Ok(Ok(manifest)) => {
+            Ok(Ok(create::Made { manifest, encrypted })) => {
                 let took = began.elapsed();
-                let bytes = manifest.archive.size;
-                tracing::info!(backup = %name, bytes, ?took, "a backup was made");
-                self.done(catalog::view(&manifest), took);
+                let (bytes, is_encrypted) =
+                    (encrypted.as_ref().unwrap_or(&manifest.archive).size, encrypted.is_some());
+                tracing::info!(backup = %name, bytes, encrypted = is_encrypted, ?took, "a backup was made");
+                let made = Found { name, size: bytes, is_encrypted, manifest: Ok(manifest) };
+                self.done(made.view(), took);
             }
             Ok(Err(error)) => {
                 let reason = with_causes(&error);
@@ -267,11 +280,16 @@ impl Backups {
     }
 
     /// Deletes backups older than `backup_retention`. Fails only if the new backup turns out to be damaged.
-    fn delete_old(&self, database: &Database, new: &BackupName) -> Result<(), CreateError> {
+    fn delete_old(
+        &self,
+        database: &Database,
+        new: &BackupName,
+        made: &create::Made,
+    ) -> Result<(), CreateError> {
         let (kept, stop) = ((database.identity().node, new), database.lifecycle().ending_tasks());
         let retention = database.settings().backup_retention.into();
         let now = database.safe_time();
-        match catalog::prune(&*self.storage, kept, retention, now, stop) {
+        match catalog::prune(&*self.storage, kept, made.encrypted.as_ref(), retention, now, stop) {
             Ok(old) => {
                 for name in old {
                     tracing::info!(backup = %name, "a backup is older than backup_retention: deleted");

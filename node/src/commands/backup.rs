@@ -1,6 +1,7 @@
 //! `kvs backup`.
 
 mod download;
+mod file;
 mod offline;
 
 use std::time::Duration;
@@ -9,10 +10,11 @@ use clap::{Args, Subcommand};
 use kvs_cli::output::{self, Table};
 use kvs_cli::remote::Remote;
 use kvs_cli::{CommandResult, Failure, block_on, format, terminal};
-use kvs_client::{Backup as BackupView, BackupStatus, Client};
+use kvs_client::Client;
+use kvs_client::full::{Backup as BackupView, BackupStatus};
 use kvs_system::config::Environment;
 
-pub(super) use self::offline::BackupFile;
+pub(super) use self::file::{BackupFile, KeyOptions};
 use self::offline::{Restore, Verify};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -20,7 +22,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Create, verify and restore backups of a node.
 ///
 /// A node also creates backups by itself, in its `backup_target` and by its `backup_schedule`. A backup has all data of
-/// the node, with history, but neither the cluster file nor the keys that sign tokens.
+/// the node, with history, but neither the cluster file nor the keys that sign tokens. With `backup_recipients`, it is
+/// encrypted.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -28,6 +31,7 @@ Examples:
   kvs backup list                                    list the backups of the node
   kvs backup verify backups/NAME.tar.zst             check that it can be restored
   kvs backup restore backups/NAME.tar.zst --data-dir data2
+  kvs backup restore backups/NAME.tar.zst.age --key-file backup.key --data-dir data2
   kvs backup restore s3://bucket/prefix/NAME.tar.zst --data-dir data2 --cluster cluster.kvs")]
 pub(super) struct Backup {
     #[command(subcommand)]
@@ -94,14 +98,21 @@ async fn create(remote: &Remote, environment: &Environment) -> CommandResult {
         return output::json(&backup);
     }
     let (target, records, size) = (status.target, backup.records.unwrap_or(0), backup.size);
-    output::line(format_args!("{name}: {records} records, {size} bytes, in {target}"))
+    output::line(format_args!(
+        "{name}: {records} records, {size} bytes{}, in {target}",
+        mark(backup.encrypted)
+    ))
+}
+
+const fn mark(is_encrypted: bool) -> &'static str {
+    if is_encrypted { " (encrypted)" } else { "" }
 }
 
 /// Shows the progress until the backup is complete or has failed.
 async fn wait_for(client: &Client, name: &str) -> Result<BackupStatus, Failure> {
     let progress = terminal::byte_progress();
     loop {
-        let status = client.backup_status().await?;
+        let status = client.full().backup_status().await?;
         let Some(running) = status.running.as_ref().filter(|running| running.name == name) else {
             progress.finish_and_clear();
             return Ok(status);
@@ -113,7 +124,7 @@ async fn wait_for(client: &Client, name: &str) -> Result<BackupStatus, Failure> 
 }
 
 async fn list(remote: &Remote, environment: &Environment) -> CommandResult {
-    let listed = remote.node_client(environment)?.backups().await?;
+    let listed = remote.node_client(environment)?.full().backups().await?;
     if remote.json {
         return listed.backups.iter().try_for_each(output::json);
     }
@@ -121,13 +132,13 @@ async fn list(remote: &Remote, environment: &Environment) -> CommandResult {
         return output::line(format_args!("there is no backup in {}", listed.target));
     }
     let mut table = Table::new(["NAME", "CREATED", "RECORDS", "BYTES", "STATE"]);
-    for BackupView { name, created, records, size, damaged, .. } in listed.backups {
+    for BackupView { name, created, records, size, damaged, encrypted, .. } in listed.backups {
         table.row([
             name,
             created.map_or_else(String::new, format::utc),
             records.map_or_else(String::new, |records| records.to_string()),
             size.to_string(),
-            damaged.unwrap_or_else(|| "ok".to_owned()),
+            damaged.unwrap_or_else(|| "ok".to_owned()) + mark(encrypted),
         ]);
     }
     table.print()
@@ -144,7 +155,7 @@ impl Delete {
 }
 
 async fn print_status(remote: &Remote, environment: &Environment) -> CommandResult {
-    let status = remote.node_client(environment)?.backup_status().await?;
+    let status = remote.node_client(environment)?.full().backup_status().await?;
     if remote.json {
         return output::json(&status);
     }
@@ -157,7 +168,9 @@ async fn print_status(remote: &Remote, environment: &Environment) -> CommandResu
         let (name, done, total) = (running.name, running.done, running.total);
         output::line(format_args!("running   {name}, {done} of {total} bytes"))?;
     }
-    let last = status.last_success.map(|last| format!("{}, {} bytes", last.name, last.size));
+    let last = status
+        .last_success
+        .map(|last| format!("{}, {} bytes{}", last.name, last.size, mark(last.encrypted)));
     output::line(format_args!("last      {}", last.unwrap_or_else(none)))?;
     match status.last_failure {
         Some(failure) => {

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 use assert_cmd::Command;
+use kvs_testing::age;
 use serde_json::Value;
 
 use crate::support::{Machine, one_line, stdout};
@@ -20,17 +21,17 @@ const KEY: [(&str, &str); 3] = [
 ];
 
 fn with_key(mut command: Command, endpoint: &str) -> Command {
-    command.envs(KEY).env("AWS_ENDPOINT_URL", endpoint);
+    command.envs(KEY).env("KVS_BACKUP_KEY", age::PRIVATE_KEY).env("AWS_ENDPOINT_URL", endpoint);
     command
 }
 
 /// Starts a node that backs up to S3, and returns its URL.
-fn start(machine: &Machine, endpoint: &str) -> String {
+fn start(machine: &Machine, endpoint: &str, recipients: &str) -> String {
     let prefix = machine.path("").file_name().unwrap().to_string_lossy().replace('.', "");
     let config = format!(
         "port: 0\nauth_enabled: false\ndigest_leaves: 65536\ndata_dir: data\nbackup_target: s3://kvs-test/{prefix}\n\
          backup_s3:\n  endpoint: {endpoint}\n  access_key_id: S3RVER\n  \
-         secret_access_key_file: secret\n"
+         secret_access_key_file: secret\nbackup_recipients: [{recipients}]\n"
     );
     machine.file("node1.yaml", &config);
     machine.file("secret", "S3RVER\n");
@@ -41,10 +42,20 @@ fn start(machine: &Machine, endpoint: &str) -> String {
 #[test]
 #[ignore = "needs an S3 server in KVS_TEST_S3"]
 fn a_backup_is_uploaded_to_a_bucket_and_restored_from_it() {
+    round_trip("");
+}
+
+#[test]
+#[ignore = "needs an S3 server in KVS_TEST_S3"]
+fn an_encrypted_backup_is_uploaded_and_restored_in_the_same_way() {
+    round_trip(age::RECIPIENT);
+}
+
+fn round_trip(recipients: &str) {
     let endpoint =
         std::env::var("KVS_TEST_S3").expect("KVS_TEST_S3 must be the URL of an S3 server");
     let machine = Machine::new();
-    let url = start(&machine, &endpoint);
+    let url = start(&machine, &endpoint, recipients);
     // More than one part of a multipart upload; a part has 16 MiB.
     let value = |at: u64| {
         let mut state = at;
@@ -62,6 +73,8 @@ fn a_backup_is_uploaded_to_a_bucket_and_restored_from_it() {
     let made: Value =
         serde_json::from_str(&stdout(&machine.kvs(create).assert().success())).unwrap();
     assert!(made["size"].as_u64().unwrap() > 17 << 20, "{made}");
+    assert_eq!(made["encrypted"], !recipients.is_empty());
+    assert!(machine.run(["backup", "list", "--server", &url]).contains(" ok"));
     let status = ["backup", "status", "--json", "--server", &url];
     let status: Value =
         serde_json::from_str(&stdout(&machine.kvs(status).assert().success())).unwrap();

@@ -3,6 +3,7 @@
 pub(crate) mod accounts;
 mod audit;
 mod backup;
+mod backup_age;
 mod backup_s3;
 mod certificates;
 mod client;

@@ -84,6 +84,32 @@ async fn a_backup_during_which_the_process_is_killed_is_complete_or_absent() {
     println!("{} of {rounds} backups were complete when the process was killed", found.len() - 1);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_kill_during_an_encrypted_backup_leaves_no_plain_archive() {
+    let home =
+        Home::new(&format!("{SMALL_FILES}backup_recipients: [{}]\n", kvs_testing::age::RECIPIENT));
+    let process = home.start_ready().await;
+    fill(&process.client(), 300, Seed::choose()).await;
+    process.client().create_backup().await.unwrap();
+    wait_for_progress(&process.client(), 10).await;
+    process.kill();
+    let archives = || {
+        let files = std::fs::read_dir(home.data().join("backups"))
+            .unwrap()
+            .map(|entry| entry.unwrap().path());
+        files.filter(|file| !file.to_string_lossy().contains("manifest"))
+    };
+    assert!(
+        archives()
+            .map(|file| backup::is_encrypted(std::fs::File::open(file).unwrap()).unwrap())
+            .eq([true])
+    );
+    let process = home.start_ready().await;
+    process.client().create_backup().await.unwrap();
+    assert_eq!(idle(&process.client()).await.made, 1);
+    assert!(archives().all(|file| file.extension().unwrap() == "age"));
+}
+
 #[test]
 #[ignore = "needs a mount namespace: root, or unprivileged user namespaces"]
 fn a_full_disk_fails_the_backup_but_not_the_node() {

@@ -159,6 +159,7 @@ pub struct FinishedBackup {
     pub name: String,
     /// In bytes.
     pub size: u64,
+    pub is_encrypted: bool,
     /// Completion time, if known.
     pub done: Option<UnixMillis>,
 }
@@ -235,6 +236,7 @@ fn succeeded(status: &KvsBackupStatus, made: &FinishedBackup, at: UnixMillis) ->
         phase: BackupPhase::Succeeded,
         message: None,
         size: i64::try_from(made.size).ok(),
+        encrypted: Some(made.is_encrypted),
         finished: Some(time(made.done.unwrap_or(at))),
         ..status.clone()
     }

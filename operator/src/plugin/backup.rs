@@ -94,10 +94,11 @@ fn line(status: &KvsBackupStatus) -> String {
         }
         (BackupPhase::Running, Some(why)) => format!("{}: {why}", text(&status.backup)),
         (BackupPhase::Succeeded, _) => format!(
-            "{} in {}: {} bytes",
+            "{} in {}: {} bytes{}",
             text(&status.backup),
             text(&status.target),
             status.size.unwrap_or_default(),
+            if status.encrypted == Some(true) { " (encrypted)" } else { "" },
         ),
         (BackupPhase::Failed, why) => format!("failed: {}", text(why)),
     }

@@ -179,8 +179,10 @@ fn manifests(cluster: &KvsCluster, site: &Site, file: &ClusterFile) -> [Value; 2
     let secret = format!("{}.{}", Names::of(cluster).identity_secret(), site.name);
     let mut own = cluster.spec.clone();
     // Backups need credentials of their own, and each Kubernetes has its own issuer. `site.join` includes `join_only`,
-    // which earlier operators refuse.
-    own.config.0.retain(|name, _| !name.starts_with("backup_") && name != "join_only");
+    // which earlier operators refuse. The new site has the same secrets, so its backups must be encrypted too.
+    own.config.0.retain(|name, _| {
+        name == "backup_recipients" || !name.starts_with("backup_") && name != "join_only"
+    });
     if let Some(Value::Object(kubernetes)) = own.config.0.get_mut("kubernetes") {
         kubernetes.remove("issuer");
     }

@@ -37,6 +37,16 @@ impl FullClient<'_> {
         self.0.get_json(self.0.route("health")).await
     }
 
+    /// See [`Client::backups`].
+    pub async fn backups(self) -> Result<full::Backups, ClientError> {
+        self.0.get_json(self.0.route("api/backups")).await
+    }
+
+    /// See [`Client::backup_status`].
+    pub async fn backup_status(self) -> Result<full::BackupStatus, ClientError> {
+        self.0.get_json(self.0.route("api/backup/status")).await
+    }
+
     /// See [`Client::cluster`].
     pub async fn cluster(self) -> Result<full::ClusterStatus, ClientError> {
         self.0.get_json(self.0.route("cluster")).await

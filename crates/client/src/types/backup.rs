@@ -29,6 +29,9 @@ pub struct Backup {
     /// Why the backup cannot be restored, if it is known to be damaged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub damaged: Option<String>,
+    /// Whether it is encrypted with age.
+    #[serde(default)]
+    pub encrypted: bool,
 }
 
 /// The response of `GET /api/backups`.

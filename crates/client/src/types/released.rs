@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use uuid::Uuid;
 
+use super::backup::{BackupFailure, BackupProgress};
 use super::batch::BatchItem;
 use super::cluster::{Convergence, Repair, display_name};
 use super::conflict::join_value;
@@ -283,4 +284,53 @@ pub struct Delivery {
     pub nodes: Vec<NodeDelivery>,
     pub edges: Vec<EdgeDelivery>,
     pub now: u64,
+}
+
+/// The fields of [`full::Backup`] that all releases have.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Backup {
+    pub name: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub created: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<Uuid>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<Uuid>,
+    pub size: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub records: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub root: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub damaged: Option<String>,
+}
+
+/// The fields of [`full::Backups`] that all releases have.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Backups {
+    pub target: String,
+    pub backups: Vec<Backup>,
+}
+
+/// The fields of [`full::BackupStatus`] that all releases have.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct BackupStatus {
+    pub target: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub running: Option<BackupProgress>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_success: Option<Backup>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_duration: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_failure: Option<BackupFailure>,
+    pub made: u64,
+    pub failed: u64,
 }

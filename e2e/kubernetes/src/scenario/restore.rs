@@ -1,10 +1,11 @@
-//! Restores a cluster that was lost with all its disks from a backup.
+//! Restores a cluster that was lost with all its disks from an encrypted backup.
 
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret};
 use kube::ResourceExt as _;
-use kube::api::DeleteParams;
+use kube::api::{DeleteParams, Patch, PatchParams};
+use kvs_testing::age;
 use serde_json::{Value, json};
 
 use super::{Outcome, backups, injected, lost};
@@ -28,7 +29,9 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let bucket = Bucket::start(testbed, namespace, image).await?;
     let (old, agent) =
         (Cluster::new(testbed, namespace, "db"), Agent::start(testbed, namespace).await?);
-    old.create_from(BACKED_UP, bucket.spec()).await?;
+    let mut encrypting = bucket.spec();
+    encrypting["config"]["backup_recipients"] = json!([age::RECIPIENT]);
+    old.create_from(BACKED_UP, encrypting).await?;
     old.wait_until_settled(3, WITHIN).await?;
     agent.load("db", 300, 0).await?;
     tokio::time::sleep(Duration::from_secs(5)).await;
@@ -42,7 +45,8 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
         if injected::join_mesh(testbed, namespace).await? { "in a service mesh " } else { "" };
     let new = Cluster::new(testbed, namespace, "restored");
     let spec = spec(&bucket, &name)?;
-    new.make(spec.clone()).await?;
+    make_with_wrong_key(&new, spec.clone()).await?;
+    set_key(&new, age::PRIVATE_KEY).await?;
     testbed.kill_leader().await?;
     let restored = new.wait_until_settled(3, WITHIN).await?;
     let found = agent.find(&new.addresses().await?, Duration::from_secs(30)).await?;
@@ -52,7 +56,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     expect(skipped.is_none(), || format!("after the restore: {skipped:?}"))?;
     let again = made_again(&new, &agent, spec).await?;
     Ok(format!(
-        "{} writes in a backup of {size} bytes in S3; all disks deleted; with the operator {} meanwhile, \
+        "{} writes in an encrypted backup of {size} bytes in S3; all disks deleted; a wrong key corrected; with the operator {} meanwhile, \
          {meshed}three nodes converged {restored:.0?} later, {} keys on every node and nothing later; a missing \
          backup reported after {named:.0?}; recreated on its disks, with later writes, in \
          {again:.0?}",
@@ -71,7 +75,26 @@ async fn back_up(cluster: &Cluster) -> Result<(String, i64), Failure> {
     kubernetes::apply_object(&cluster.testbed.client, &cluster.namespace, &object).await?;
     let (status, _) = backups::over(cluster, "last").await?;
     let name = status.backup.clone().ok_or_else(|| Failure::new(format!("{status:?}")))?;
+    expect(status.encrypted == Some(true), || format!("{status:?}"))?;
     Ok((name, status.size.unwrap_or_default()))
+}
+
+/// A wrong key is reported without its text, and no empty cluster is created.
+async fn make_with_wrong_key(cluster: &Cluster, spec: Value) -> Result<(), Failure> {
+    set_key(cluster, age::WRONG_KEY).await?;
+    cluster.make(spec).await?;
+    let (message, _) =
+        cluster.wait_for_condition("Degraded", "True", "RestoreFails", NAMED).await?;
+    expect(message.contains("for other keys") && !message.contains(age::WRONG_KEY), || {
+        message.clone()
+    })?;
+    expect(cluster.pods().await?.is_empty(), || "there are pods without the backup".into())
+}
+
+async fn set_key(cluster: &Cluster, key: &str) -> Result<(), Failure> {
+    let patch = Patch::Merge(json!({ "stringData": { "age-key": key } }));
+    cluster.of::<Secret>().patch("backup-key", &PatchParams::default(), &patch).await?;
+    Ok(())
 }
 
 async fn put_later(agent: &Agent, namespace: &str) -> Result<(), Failure> {

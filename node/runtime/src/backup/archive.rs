@@ -5,6 +5,8 @@ use std::io::{self, BufReader, Read, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::{SyncSender, sync_channel};
+use std::{panic, thread};
 
 use blake3::Hasher;
 use tar::{Archive, Builder, EntryType, Header};
@@ -12,8 +14,8 @@ use thiserror::Error;
 use zstd::stream::read::Decoder;
 use zstd::stream::write::Encoder;
 
-use super::Manifest;
 use super::manifest::{FileDigest, FileEntry, is_plain};
+use super::{Manifest, encryption};
 
 /// The folder of the files in the archive.
 const FOLDER: &str = "store";
@@ -21,6 +23,8 @@ const FOLDER: &str = "store";
 const LEVEL: i32 = 1;
 /// Bytes copied at once.
 const STEP: usize = 64 << 10;
+/// The writes of the compressor that may wait for their encryption. Each has at most 128 KiB.
+const QUEUED: usize = 32;
 /// Read and write for the owner.
 const MODE: u32 = 0o600;
 
@@ -127,6 +131,51 @@ pub(super) fn pack(store: &Path, into: &mut dyn Write, progress: &Progress) -> i
     let files = names.into_iter().map(add).collect::<io::Result<_>>()?;
     let archive = builder.into_inner()?.finish()?.digest();
     Ok(Packed { archive, files })
+}
+
+/// As [`pack`], but encrypted. Also returns the digest of what was written.
+///
+/// Encrypting takes about as long as packing, so each has a thread.
+pub(super) fn pack_encrypted(
+    store: &Path,
+    recipients: &[String],
+    into: &mut dyn Write,
+    progress: &Progress,
+) -> io::Result<(Packed, FileDigest)> {
+    let mut encrypted = encryption::encrypt(recipients, Hashing::new(into, None))?;
+    let packed = thread::scope(|scope| {
+        let (sender, parts) = sync_channel(QUEUED);
+        let packing = thread::Builder::new()
+            .spawn_scoped(scope, || pack(store, &mut Queue(sender), progress))?;
+        // An error drops the receiver, which ends the other thread.
+        parts.into_iter().try_for_each(|part| encrypted.write_all(&part))?;
+        packing.join().unwrap_or_else(|cause| panic::resume_unwind(cause))
+    })?;
+    Ok((packed, encrypted.finish()?.digest()))
+}
+
+struct Queue(SyncSender<Vec<u8>>);
+
+impl Write for Queue {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.send(bytes.to_vec()).map(|()| bytes.len()).map_err(io::Error::other)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Compares a file with what was written. That is all that a node can check of an encrypted archive.
+pub(super) fn check_digest(from: impl Read, written: &FileDigest) -> Result<(), DamageError> {
+    let mut source = BufReader::with_capacity(STEP, Hashing::new(from, None));
+    io::copy(&mut source, &mut io::sink())
+        .map_err(|error| DamageError::Archive(error.to_string()))?;
+    if source.get_ref().digest() == *written {
+        Ok(())
+    } else {
+        Err(DamageError::Archive("it differs from what was written".into()))
+    }
 }
 
 /// The files that make a store. RocksDB's lock and info logs are not needed.

@@ -6,14 +6,15 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use kvs_client::Backup;
+use kvs_client::full::Backup;
 use kvs_core::{NodeId, UnixMillis};
 use thiserror::Error;
 use tokio_util::sync::CancellationToken;
 
 use super::archive::{self, DamageError, Progress};
-use super::storage::{self, BackupStorage, BackupStorageError};
-use super::{BackupName, Manifest, ManifestError};
+use super::manifest::FileDigest;
+use super::storage::{self, BackupSource, BackupStorage, BackupStorageError};
+use super::{BackupName, Manifest, ManifestError, encryption};
 
 /// A backup in a storage.
 #[derive(Debug)]
@@ -21,6 +22,7 @@ pub struct Found {
     pub name: BackupName,
     /// Bytes of its archive.
     pub size: u64,
+    pub is_encrypted: bool,
     /// The manifest, or why the backup cannot be restored.
     pub manifest: Result<Manifest, String>,
 }
@@ -40,35 +42,18 @@ pub enum CatalogError {
 impl Found {
     /// The backup as the API returns it.
     pub fn view(&self) -> Backup {
-        let name = self.name.to_string();
-        let size = self.size;
-        match &self.manifest {
-            Ok(manifest) => Backup { size, ..view(manifest) },
-            Err(reason) => Backup {
-                name,
-                created: None,
-                node: None,
-                cluster: None,
-                size,
-                records: None,
-                root: None,
-                damaged: Some(reason.clone()),
-            },
+        let manifest = self.manifest.as_ref().ok();
+        Backup {
+            name: self.name.to_string(),
+            created: manifest.map(|it| it.created),
+            node: manifest.map(|it| it.node),
+            cluster: manifest.and_then(|it| it.cluster),
+            size: self.size,
+            records: manifest.map(|it| it.records),
+            root: manifest.map(|it| it.root.clone()),
+            damaged: self.manifest.as_ref().err().cloned(),
+            encrypted: self.is_encrypted,
         }
-    }
-}
-
-/// An intact backup as the API returns it.
-pub(super) fn view(manifest: &Manifest) -> Backup {
-    Backup {
-        name: manifest.name.clone(),
-        created: Some(manifest.created),
-        node: Some(manifest.node),
-        cluster: manifest.cluster,
-        size: manifest.archive.size,
-        records: Some(manifest.records),
-        root: Some(manifest.root.clone()),
-        damaged: None,
     }
 }
 
@@ -82,18 +67,25 @@ pub(super) fn find_among(storage: &dyn BackupStorage, listed: Vec<storage::Store
         listed.into_iter().map(|stored| (stored.file, stored.size)).collect();
     let mut found = Vec::new();
     for name in files.keys().filter_map(|file| BackupName::of_manifest(file)) {
-        let size = files.get(&name.archive()).copied();
+        // A decrypted copy beside it needs no key, so that one counts.
+        let [plain, encrypted] =
+            [name.archive(), name.encrypted_archive()].map(|file| files.get(&file).copied());
+        let (size, is_encrypted) = (plain.or(encrypted), plain.is_none() && encrypted.is_some());
         let manifest = match read_manifest(storage, &name) {
             // It was deleted after the listing.
             Err(CatalogError::BackupStorage(BackupStorageError::Absent { .. })) => continue,
             manifest => manifest.map_err(|error| error.to_string()),
         };
-        let manifest = manifest.and_then(|manifest| match size {
-            Some(size) if size == manifest.archive.size => Ok(manifest),
-            Some(size) => Err(format!("its data has {size} bytes of {}", manifest.archive.size)),
-            None => Err("its data is missing".to_owned()),
+        let manifest = manifest.and_then(|manifest| {
+            let size = size.ok_or("its data is missing")?;
+            match complete_size(storage, &name, is_encrypted, &manifest) {
+                Some(complete) if complete != size => {
+                    Err(format!("its data has {size} bytes of {complete}"))
+                }
+                _ => Ok(manifest),
+            }
         });
-        found.push(Found { size: size.unwrap_or(0), name, manifest });
+        found.push(Found { size: size.unwrap_or(0), name, is_encrypted, manifest });
     }
     // The time is the last part of a name.
     let time = |found: &Found| Reverse(found.name.as_str().rsplit('-').next().map(str::to_owned));
@@ -101,8 +93,22 @@ pub(super) fn find_among(storage: &dyn BackupStorage, listed: Vec<storage::Store
     found
 }
 
+/// The size that an archive must have. It is unknown while an encrypted one cannot be read, such as in cold storage.
+pub(super) fn complete_size(
+    storage: &dyn BackupSource,
+    name: &BackupName,
+    is_encrypted: bool,
+    manifest: &Manifest,
+) -> Option<u64> {
+    if !is_encrypted {
+        return Some(manifest.archive.size);
+    }
+    encryption::complete_size(storage.open(&name.encrypted_archive()).ok()?, manifest.archive.size)
+        .ok()
+}
+
 pub(super) fn read_manifest(
-    storage: &dyn BackupStorage,
+    storage: &dyn BackupSource,
     name: &BackupName,
 ) -> Result<Manifest, CatalogError> {
     let bytes = storage::read(storage, &name.manifest())?;
@@ -112,7 +118,7 @@ pub(super) fn read_manifest(
 
 /// Reads a whole backup and compares every hash. With a folder, also writes the files of the store there.
 pub fn unpack(
-    storage: &dyn BackupStorage,
+    storage: &dyn BackupSource,
     name: &BackupName,
     into: Option<&Path>,
     progress: &Progress,
@@ -130,7 +136,7 @@ pub(super) fn delete(
     storage: &dyn BackupStorage,
     name: &BackupName,
 ) -> Result<bool, BackupStorageError> {
-    let files = [name.manifest(), name.archive()];
+    let files = [name.manifest(), name.archive(), name.encrypted_archive()];
     let there = storage.list()?.iter().any(|stored| files.contains(&stored.file));
     for file in files {
         storage.delete(&file)?;
@@ -150,9 +156,11 @@ pub(super) fn remove_interrupted(
 /// Deletes the backups of a node that are older than both `retention` and `kept`, once `kept` was read back intact.
 ///
 /// The caller names that backup because dates cannot tell which one was made last: a clock may have been wrong.
+/// If it is `encrypted`, it is compared with that digest.
 pub(super) fn prune(
     storage: &dyn BackupStorage,
     (node, kept): (NodeId, &BackupName),
+    encrypted: Option<&FileDigest>,
     retention: Duration,
     now: UnixMillis,
     stop: &CancellationToken,
@@ -164,9 +172,13 @@ pub(super) fn prune(
     });
     let old: BTreeSet<_> = names.filter(|name| name.is_of(node) && *name < oldest).collect();
     if !old.is_empty() {
-        let data = UntilStopped(storage.open(&kept.archive())?, stop);
-        archive::unpack(&read_manifest(storage, kept)?, data, None, &Progress::default())
-            .map_err(|source| CatalogError::Damage { name: kept.clone(), source })?;
+        let manifest = read_manifest(storage, kept)?;
+        let open = |file: String| storage.open(&file).map(|data| UntilStopped(data, stop));
+        let checked = match encrypted {
+            Some(written) => archive::check_digest(open(kept.encrypted_archive())?, written),
+            None => archive::unpack(&manifest, open(kept.archive())?, None, &Progress::default()),
+        };
+        checked.map_err(|source| CatalogError::Damage { name: kept.clone(), source })?;
     }
     for name in &old {
         delete(storage, name)?;

@@ -13,6 +13,7 @@ use thiserror::Error;
 use tokio_util::sync::CancellationToken;
 
 use super::archive::{self, Packed, Progress};
+use super::manifest::FileDigest;
 use super::storage::{BackupStorage, BackupStorageError, Folder};
 use super::{BackupName, CatalogError, Manifest, catalog, manifest};
 
@@ -40,21 +41,30 @@ pub(super) struct CreateOptions<'a> {
     pub(super) storage: &'a dyn BackupStorage,
     pub(super) name: &'a BackupName,
     pub(super) node_name: &'a str,
+    /// The public keys that it is encrypted for, if any.
+    pub(super) recipients: &'a [String],
     pub(super) at: UnixMillis,
     pub(super) stop: &'a CancellationToken,
     pub(super) progress: &'a Progress,
 }
 
+#[derive(Debug)]
+pub(super) struct Made {
+    pub(super) manifest: Manifest,
+    /// That of the archive after its encryption, which the manifest lacks.
+    pub(super) encrypted: Option<FileDigest>,
+}
+
 /// Makes a backup while the store is in use. Blocks.
-pub(super) fn create(options: &CreateOptions<'_>) -> Result<Manifest, CreateError> {
+pub(super) fn create(options: &CreateOptions<'_>) -> Result<Made, CreateError> {
     let copy = Copy::make(options)?;
     let content = copy.strip(options)?;
-    let packed = options.pack(&copy)?;
+    let (packed, encrypted) = options.pack(&copy)?;
     let manifest = content.manifest(options.name, options.node_name, options.at, packed);
     let bytes = manifest.to_bytes().map_err(|error| StoreError::Failed(error.to_string()))?;
     let write = |out: &mut dyn io::Write| out.write_all(&bytes);
     options.storage.write(&options.name.manifest(), options.stop, &mut { write })?;
-    Ok(manifest)
+    Ok(Made { manifest, encrypted })
 }
 
 /// Makes a backup of the store of a node that has not started, and returns the path of its archive. Blocks.
@@ -74,6 +84,8 @@ pub fn create_in(
         storage: &storage,
         name: &name,
         node_name: settings.node_id.as_deref().unwrap_or_default(),
+        // It stays beside the plain store, and the node must be able to merge it without a key.
+        recipients: &[],
         at: now,
         stop: &CancellationToken::new(),
         progress: &Progress::default(),
@@ -135,14 +147,21 @@ impl Drop for Copy {
 }
 
 impl CreateOptions<'_> {
-    fn pack(&self, copy: &Copy) -> Result<Packed, CreateError> {
-        let mut packed = None;
+    fn pack(&self, copy: &Copy) -> Result<(Packed, Option<FileDigest>), CreateError> {
+        let (mut packed, is_plain) = (None, self.recipients.is_empty());
         let store = RocksStore::directory(&copy.path);
         let mut pack = |out: &mut dyn io::Write| {
-            packed = Some(archive::pack(&store, out, self.progress)?);
+            packed = Some(if is_plain {
+                (archive::pack(&store, out, self.progress)?, None)
+            } else {
+                let (packed, digest) =
+                    archive::pack_encrypted(&store, self.recipients, out, self.progress)?;
+                (packed, Some(digest))
+            });
             Ok(())
         };
-        self.storage.write(&self.name.archive(), self.stop, &mut pack)?;
+        let file = if is_plain { self.name.archive() } else { self.name.encrypted_archive() };
+        self.storage.write(&file, self.stop, &mut pack)?;
         packed.ok_or_else(|| StoreError::Failed("nothing was packed".into()).into())
     }
 }

@@ -1,7 +1,7 @@
 //! An archive that was renamed, or copied without its manifest. The manifest is derived from it again, so that it can be
 //! read like any other backup.
 
-use std::io::{self, Read, Write};
+use std::io::{self, Read};
 use std::path::Path;
 use std::sync::Arc;
 use std::{fmt, fs};
@@ -9,19 +9,17 @@ use std::{fmt, fs};
 use kvs_core::Format;
 use kvs_storage::local;
 use kvs_storage::store::{OpenError, RocksStore, StoreError};
-use tempfile::TempDir;
 use thiserror::Error;
-use tokio_util::sync::CancellationToken;
 
 use super::create::Content;
-use super::storage::{BackupStorage, BackupStorageError, Stored};
-use super::{BackupName, DamageError, archive};
+use super::storage::{BackupSource, BackupStorageError};
+use super::{BackupName, DamageError, archive, private_folder};
 
-/// A storage that has this one backup, and cannot be changed.
+/// The source of this one backup.
 #[derive(Debug)]
 pub struct LooseArchive {
     pub name: BackupName,
-    storage: Arc<dyn BackupStorage>,
+    storage: Arc<dyn BackupSource>,
     file: String,
     manifest: Vec<u8>,
 }
@@ -48,13 +46,13 @@ impl LooseError {
 impl LooseArchive {
     /// Unpacks the file into a temporary folder below `scratch`.
     pub fn inspect(
-        storage: Arc<dyn BackupStorage>,
+        storage: Arc<dyn BackupSource>,
         file: &str,
         scratch: &Path,
     ) -> Result<Self, LooseError> {
         let (data, failed) =
             (storage.open(file)?, |source| DamageError::Write { path: scratch.to_owned(), source });
-        let folder = TempDir::with_prefix_in(".kvs-inspect-", scratch).map_err(failed)?;
+        let folder = private_folder(".kvs-inspect-", scratch).map_err(failed)?;
         let files = RocksStore::directory(folder.path());
         fs::create_dir(&files).map_err(failed)?;
         let packed = archive::survey(data, &files)?;
@@ -70,39 +68,14 @@ impl LooseArchive {
             manifest.to_bytes().map_err(|error| StoreError::Failed(error.to_string()))?;
         Ok(Self { name, storage, file: file.to_owned(), manifest })
     }
-
-    fn refuse<T>(&self, what: &str) -> Result<T, BackupStorageError> {
-        Err(BackupStorageError::failed(self, what, "it is a single archive"))
-    }
 }
 
-impl BackupStorage for LooseArchive {
+impl BackupSource for LooseArchive {
     fn open(&self, file: &str) -> Result<Box<dyn Read + Send>, BackupStorageError> {
         if file == self.name.manifest() {
             return Ok(Box::new(io::Cursor::new(self.manifest.clone())));
         }
         self.storage.open(&self.file)
-    }
-
-    fn list(&self) -> Result<Vec<Stored>, BackupStorageError> {
-        self.refuse("list")
-    }
-
-    fn write(
-        &self,
-        _: &str,
-        _: &CancellationToken,
-        _: &mut dyn FnMut(&mut dyn Write) -> io::Result<()>,
-    ) -> Result<(), BackupStorageError> {
-        self.refuse("change")
-    }
-
-    fn delete(&self, _: &str) -> Result<(), BackupStorageError> {
-        self.refuse("change")
-    }
-
-    fn remove_unfinished(&self, _: &str) -> Result<(), BackupStorageError> {
-        self.refuse("change")
     }
 }
 

@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use kvs_core::{NodeId, UnixMillis};
 
 const ARCHIVE: &str = ".tar.zst";
+const ENCRYPTED: &str = ".age";
 const MANIFEST: &str = ".manifest.json";
 /// Hexadecimal digits of the node's id, enough to distinguish the nodes of a cluster.
 const NODE: usize = 12;
@@ -57,14 +58,19 @@ impl BackupName {
         format!("{self}{ARCHIVE}")
     }
 
+    /// Name of that file if it is encrypted.
+    pub fn encrypted_archive(&self) -> String {
+        format!("{self}{ARCHIVE}{ENCRYPTED}")
+    }
+
     /// Name of the file with the manifest.
     pub fn manifest(&self) -> String {
         format!("{self}{MANIFEST}")
     }
 
-    /// The backup that an archive belongs to.
+    /// The backup that a plain or encrypted archive belongs to.
     pub fn of_archive(file: &str) -> Option<Self> {
-        Self::parse(file.strip_suffix(ARCHIVE)?)
+        Self::parse(file.strip_suffix(ENCRYPTED).unwrap_or(file).strip_suffix(ARCHIVE)?)
     }
 
     /// The backup that a manifest belongs to.

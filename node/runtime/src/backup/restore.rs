@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use kvs_client::ClusterFile;
@@ -23,7 +24,7 @@ use uuid::Uuid;
 use super::archive::{self, Progress};
 use super::catalog::{self, CatalogError};
 use super::create::remove;
-use super::storage::BackupStorage;
+use super::storage::BackupSource;
 use super::{BackupName, Manifest};
 
 /// A folder in the data directory that exists during a restore. No node starts while it has files.
@@ -40,7 +41,7 @@ const OF_A_NODE: [&str; 2] = ["kvs.lock", RESTORING];
 
 #[derive(Debug)]
 pub struct RestoreOptions<'a> {
-    pub storage: &'a dyn BackupStorage,
+    pub storage: &'a dyn BackupSource,
     pub name: &'a BackupName,
     /// The data directory of the new node.
     pub data_dir: &'a Path,
@@ -150,12 +151,12 @@ pub fn restore(
 
 /// Restores a backup into a temporary folder below `scratch`, so that exactly those backups pass that can be restored.
 pub fn verify(
-    storage: &dyn BackupStorage,
+    storage: &dyn BackupSource,
     name: &BackupName,
     scratch: &Path,
     progress: &Progress,
 ) -> Result<Manifest, RestoreError> {
-    let folder = TempDir::with_prefix_in(".kvs-verify-", scratch).map_err(failed(scratch))?;
+    let folder = private_folder(".kvs-verify-", scratch).map_err(failed(scratch))?;
     let (data_dir, now) = (&folder.path().join("data"), name.time().unwrap_or(UnixMillis(0)));
     let options = RestoreOptions {
         storage,
@@ -167,6 +168,14 @@ pub fn verify(
         now,
     };
     Ok(restore(&options, progress)?.manifest)
+}
+
+/// A temporary folder for an unpacked store. The files that RocksDB adds there would be readable for other users.
+pub fn private_folder(prefix: &str, parent: &Path) -> io::Result<TempDir> {
+    tempfile::Builder::new()
+        .prefix(prefix)
+        .permissions(fs::Permissions::from_mode(0o700))
+        .tempdir_in(parent)
 }
 
 /// Must be called before a node opens the store of a data directory.

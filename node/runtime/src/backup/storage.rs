@@ -25,12 +25,16 @@ const DEFAULT: &str = "backups";
 /// Limit for a file that is read at once. A manifest has a hundred bytes for each file of the store.
 const MAX_SMALL_FILE: u64 = 64 << 20;
 
+/// What a restore reads the files of a backup from.
+pub trait BackupSource: fmt::Debug + fmt::Display + Send + Sync + 'static {
+    /// Blocks, as does the result.
+    fn open(&self, file: &str) -> Result<Box<dyn Read + Send>, BackupStorageError>;
+}
+
 /// A flat collection of files. All methods block.
-pub trait BackupStorage: fmt::Debug + fmt::Display + Send + Sync + 'static {
+pub trait BackupStorage: BackupSource {
     /// Lists the files. A storage that does not exist yet has none.
     fn list(&self) -> Result<Vec<Stored>, BackupStorageError>;
-
-    fn open(&self, file: &str) -> Result<Box<dyn Read + Send>, BackupStorageError>;
 
     /// Writes what `fill` writes to the file, until `stop` is cancelled. After an error, the file does not exist.
     fn write(
@@ -111,7 +115,7 @@ pub fn at(
 }
 
 /// Reads a small file.
-pub fn read(storage: &dyn BackupStorage, file: &str) -> Result<Vec<u8>, BackupStorageError> {
+pub fn read(storage: &dyn BackupSource, file: &str) -> Result<Vec<u8>, BackupStorageError> {
     let mut bytes = Vec::new();
     let failed =
         |error: io::Error| BackupStorageError::failed(&storage, format!("read {file} in"), error);

@@ -2,6 +2,7 @@
 
 mod bucket;
 mod damage;
+mod encrypted;
 mod round_trip;
 mod schedule;
 
@@ -9,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_client::{Backup, BackupStatus, ClusterFile};
+use kvs_client::ClusterFile;
 use kvs_config::Settings;
 use kvs_core::{Body, Command, ContentType, Key, RecordId, UnixMillis, Value, VersionId};
 use kvs_storage::writer::Write;
@@ -18,7 +19,7 @@ use tempfile::TempDir;
 use tokio::runtime::Handle;
 use uuid::Uuid;
 
-use super::storage::Folder;
+use super::storage::{BackupSource as _, Folder};
 use super::*;
 use crate::node::Node;
 use crate::node::running::Running;

@@ -33,6 +33,11 @@ enum UnpackError {
     NoRoom { needed: u64, free: u64 },
     #[error("it has only a part of an initial sync")]
     Partial,
+    #[error(
+        "it is encrypted, and a node has no private key; restore it into another directory with `kvs backup restore \
+         --key-file`, start a node there, and copy the keys with `kvs export` and `kvs import`"
+    )]
+    Encrypted,
     #[error(transparent)]
     Io(#[from] io::Error),
     #[error(transparent)]
@@ -135,6 +140,9 @@ fn unpack(
     reserve: u64,
 ) -> Result<Source, UnpackError> {
     let needed = catalog::read_manifest(storage, name)?.bytes();
+    if storage.open(&name.archive()).is_err() && storage.open(&name.encrypted_archive()).is_ok() {
+        return Err(UnpackError::Encrypted);
+    }
     let files = RocksStore::directory(folder);
     fs::create_dir_all(&files)?;
     let free = free_space(folder)?.saturating_sub(reserve);

@@ -24,6 +24,7 @@ use serde::Serialize;
 
 use self::source::Source;
 use super::kept;
+use crate::commands::backup::KeyOptions;
 
 /// Limits of a request, far below those of a node.
 const BATCH_BYTES: usize = 512 << 10;
@@ -46,7 +47,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// for edges, and versions
 /// from the future that might replace later writes. It then exits with 1.
 ///
-/// The backup is unpacked into a temporary folder beside it, or else in TMPDIR.
+/// The backup is unpacked into a temporary folder beside it, or in TMPDIR if it is encrypted or that fails.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -58,6 +59,9 @@ pub(super) struct Merge {
     /// stores of the node]
     #[arg(value_name = "FILE")]
     backup: Option<String>,
+
+    #[command(flatten)]
+    key: KeyOptions,
 
     #[command(flatten)]
     options: Options,
@@ -96,7 +100,7 @@ impl Merge {
                 "{backup} is a rescue file: `kvs import` merges it"
             )));
         }
-        merge(&Source::unpack(backup)?, self.options, &self.remote, environment)?.check()
+        merge(&Source::unpack(backup, &self.key)?, self.options, &self.remote, environment)?.check()
     }
 }
 
@@ -108,7 +112,7 @@ pub(super) fn merge_kept(
     remote: &Remote,
     environment: &Environment,
 ) -> CommandResult {
-    let source = Source::unpack(backup)?;
+    let source = Source::unpack(backup, &KeyOptions::default())?;
     let later = source.continued_by()?.join(", ");
     if later.is_empty() {
         return merge(&source, options, remote, environment)?.check();

@@ -44,7 +44,12 @@ fn running() -> KvsBackupStatus {
 }
 
 fn made(name: &str) -> FinishedBackup {
-    FinishedBackup { name: name.to_owned(), size: 5, done: Some(UnixMillis(REQUESTED.0 + 2_000)) }
+    FinishedBackup {
+        name: name.to_owned(),
+        size: 5,
+        is_encrypted: true,
+        done: Some(UnixMillis(REQUESTED.0 + 2_000)),
+    }
 }
 
 #[test]

@@ -57,6 +57,7 @@ impl ResourceBuilder<'_> {
             &mut container,
             json!({
                 "args": [
+                    // The command also finds an encrypted archive by this name.
                     "backup", "restore", format!("{prefix}/{}.tar.zst", backup.name),
                     "--data-dir", "/data/kvs",
                     "--cluster", format!("/etc/kvs/identity/{CLUSTER_FILE}"),
@@ -69,7 +70,7 @@ impl ResourceBuilder<'_> {
         container
     }
 
-    /// S3 credentials and endpoint. They take precedence over `spec.env`, which applies, too.
+    /// S3 credentials and endpoint, and the key of the backup. They take precedence over `spec.env`, which applies, too.
     fn restore_env(&self, backup: &FromBackup) -> Vec<Value> {
         let key = |name: &str, key: &str| {
             let from = json!({ "secretKeyRef": { "name": backup.secret_name, "key": key } });
@@ -79,6 +80,10 @@ impl ResourceBuilder<'_> {
             value.as_ref().map(|value| json!({ "name": name, "value": value }))
         };
         let mut all = vec![key("AWS_ACCESS_KEY_ID", "id"), key("AWS_SECRET_ACCESS_KEY", "secret")];
+        // Each restart of the container reads it again, so correcting the Secret resumes the restore.
+        let mut age_key = key("KVS_BACKUP_KEY", "age-key");
+        age_key["valueFrom"]["secretKeyRef"]["optional"] = json!(true);
+        all.push(age_key);
         all.extend(optional("AWS_ENDPOINT_URL", &backup.endpoint));
         all.extend(optional("AWS_REGION", &backup.region));
         all.extend(self.ca_bundle().map(|(variable, _, _)| variable));

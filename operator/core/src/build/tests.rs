@@ -179,6 +179,12 @@ fn restore_pod_is_not_a_node_and_references_credentials() {
     };
     assert_eq!(of("AWS_SECRET_ACCESS_KEY")["valueFrom"]["secretKeyRef"]["name"], "backup-key");
     assert_eq!((&of("AWS_REGION")["value"], &of("A")["value"]), (&json!("here"), &json!("b")));
+    assert_eq!(
+        of("KVS_BACKUP_KEY")["valueFrom"]["secretKeyRef"],
+        json!({ "name": "backup-key", "key": "age-key", "optional": true })
+    );
+    let holders = objects(everything()).into_iter().filter(|it| it.to_string().contains("age-key"));
+    assert!(holders.map(|it| it["kind"].clone()).eq([json!("Pod")]), "nodes never get the key");
     assert_eq!(of("SSL_CERT_FILE")["value"], "/etc/kvs/authorities/ca.crt");
 }
 

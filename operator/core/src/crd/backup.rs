@@ -26,6 +26,7 @@ use super::kubernetes::rules;
     printcolumn = r#"{"name":"Backup","type":"string","jsonPath":".status.backup"}"#,
     printcolumn = r#"{"name":"Bytes","type":"integer","jsonPath":".status.size"}"#,
     printcolumn = r#"{"name":"Age","type":"date","jsonPath":".metadata.creationTimestamp"}"#,
+    printcolumn = r#"{"name":"Encrypted","type":"boolean","jsonPath":".status.encrypted"}"#,
     printcolumn = r#"{"name":"Message","type":"string","jsonPath":".status.message","priority":1}"#,
     crates(
         kube_core = "::kube_core",
@@ -90,6 +91,10 @@ pub struct KvsBackupStatus {
     /// Size in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub size: Option<i64>,
+
+    /// Whether it is encrypted for the `backup_recipients` of the cluster's `config`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encrypted: Option<bool>,
 }
 
 /// Phase of a backup.

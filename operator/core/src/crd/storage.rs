@@ -130,7 +130,8 @@ pub struct FromBackup {
     #[schemars(length(min = 1, max = 64))]
     pub region: Option<String>,
 
-    /// Name of a Secret with the access key id under `id` and the secret access key under `secret`.
+    /// Name of a Secret with the access key id under `id` and the secret access key under `secret`. For an
+    /// encrypted backup, it also has a private key of age under `age-key`.
     #[schemars(length(min = 1, max = 253), extend("x-kubernetes-validations" = rules(&[(
         OBJECT_NAME,
         "spec.bootstrap.fromBackup.secretName must be a Secret's name: lower-case letters, digits, hyphens and dots",

@@ -25,7 +25,7 @@ use kvs_system::config::AwsVariables;
 use self::credentials::Source;
 use self::transfer::{Upload, download};
 use self::transport::{AllowedOrigins, Connector};
-use super::{BackupStorage, BackupStorageError, Stored, is_name};
+use super::{BackupSource, BackupStorage, BackupStorageError, Stored, is_name};
 
 /// The default region.
 const REGION: &str = "us-east-1";
@@ -155,18 +155,7 @@ impl Write for UploadWriter<'_> {
     }
 }
 
-impl BackupStorage for Bucket {
-    fn list(&self) -> Result<Vec<Stored>, BackupStorageError> {
-        let prefix = Some(&self.prefix).filter(|prefix| prefix.parts().count() > 0);
-        let listed = self.runtime.block_on(self.store.list_with_delimiter(prefix));
-        let listed = listed.map_err(|error| self.failed("list", "what is", error))?;
-        let stored = |object: object_store::ObjectMeta| {
-            let file = object.location.filename()?.to_owned();
-            Some(Stored { file, size: object.size })
-        };
-        Ok(listed.objects.into_iter().filter_map(stored).collect())
-    }
-
+impl BackupSource for Bucket {
     fn open(&self, file: &str) -> Result<Box<dyn Read + Send>, BackupStorageError> {
         if !is_name(file) {
             return Err(BackupStorageError::Absent {
@@ -178,6 +167,19 @@ impl BackupStorage for Bucket {
         let stream = opened.map_err(|error| self.failed("read", file, error))?;
         let reader = StreamReader::new(stream);
         Ok(Box::new(SyncIoBridge::new_with_handle(reader, self.runtime.clone())))
+    }
+}
+
+impl BackupStorage for Bucket {
+    fn list(&self) -> Result<Vec<Stored>, BackupStorageError> {
+        let prefix = Some(&self.prefix).filter(|prefix| prefix.parts().count() > 0);
+        let listed = self.runtime.block_on(self.store.list_with_delimiter(prefix));
+        let listed = listed.map_err(|error| self.failed("list", "what is", error))?;
+        let stored = |object: object_store::ObjectMeta| {
+            let file = object.location.filename()?.to_owned();
+            Some(Stored { file, size: object.size })
+        };
+        Ok(listed.objects.into_iter().filter_map(stored).collect())
     }
 
     fn write(

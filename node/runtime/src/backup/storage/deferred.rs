@@ -8,7 +8,9 @@ use kvs_config::{BackupTarget, Settings};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
-use super::{BackupStorage, BackupStorageError, CredentialsError, S3Error, Stored, at};
+use super::{
+    BackupSource, BackupStorage, BackupStorageError, CredentialsError, S3Error, Stored, at,
+};
 
 /// Reads the credentials again for each operation.
 #[derive(Debug)]
@@ -39,13 +41,15 @@ impl Deferred {
     }
 }
 
+impl BackupSource for Deferred {
+    fn open(&self, file: &str) -> Result<Box<dyn Read + Send>, BackupStorageError> {
+        self.bucket()?.open(file)
+    }
+}
+
 impl BackupStorage for Deferred {
     fn list(&self) -> Result<Vec<Stored>, BackupStorageError> {
         self.bucket()?.list()
-    }
-
-    fn open(&self, file: &str) -> Result<Box<dyn Read + Send>, BackupStorageError> {
-        self.bucket()?.open(file)
     }
 
     fn write(

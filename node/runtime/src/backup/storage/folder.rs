@@ -9,7 +9,7 @@ use kvs_storage::store::free_space;
 use kvs_system::draft::{Draft, Survives};
 use tokio_util::sync::CancellationToken;
 
-use super::{BackupStorage, BackupStorageError, Stored, is_name};
+use super::{BackupSource, BackupStorage, BackupStorageError, Stored, is_name};
 
 /// Unfinished files have names that begin with a dot and end with this.
 const PARTIAL: &str = ".partial";
@@ -89,6 +89,21 @@ impl Write for LimitedFile<'_> {
     }
 }
 
+impl BackupSource for Folder {
+    fn open(&self, file: &str) -> Result<Box<dyn Read + Send>, BackupStorageError> {
+        let absent =
+            || BackupStorageError::Absent { place: self.to_string(), file: file.to_owned() };
+        if !is_name(file) {
+            return Err(absent());
+        }
+        match File::open(self.path.join(file)) {
+            Ok(file) => Ok(Box::new(file)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Err(absent()),
+            Err(error) => Err(self.failed(format!("read {file} in"))(error)),
+        }
+    }
+}
+
 impl BackupStorage for Folder {
     fn list(&self) -> Result<Vec<Stored>, BackupStorageError> {
         let entries = match fs::read_dir(&self.path) {
@@ -106,19 +121,6 @@ impl BackupStorage for Folder {
             }
         }
         Ok(files)
-    }
-
-    fn open(&self, file: &str) -> Result<Box<dyn Read + Send>, BackupStorageError> {
-        let absent =
-            || BackupStorageError::Absent { place: self.to_string(), file: file.to_owned() };
-        if !is_name(file) {
-            return Err(absent());
-        }
-        match File::open(self.path.join(file)) {
-            Ok(file) => Ok(Box::new(file)),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Err(absent()),
-            Err(error) => Err(self.failed(format!("read {file} in"))(error)),
-        }
     }
 
     fn write(

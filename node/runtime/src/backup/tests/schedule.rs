@@ -102,7 +102,7 @@ async fn old_backups_are_deleted_except_for_the_newest_intact_one() {
     home.clock.advance(100 * HOUR);
     let (id, stop) = (node.database().identity().node, node.database().lifecycle().ending_tasks());
     let prune =
-        |kept| catalog::prune(&home.storage(), (id, kept), HOUR, node.database().now(), stop);
+        |kept| catalog::prune(&home.storage(), (id, kept), None, HOUR, node.database().now(), stop);
     let [third, newest] = [2, 3].map(|at| BackupName::parse(&names[at]).unwrap());
     // The newest backup is damaged, so the ones before it stay although they are old.
     for file in [newest.archive(), newest.manifest()] {

@@ -12,7 +12,7 @@ use kvs_core::wire::EncodedVersion;
 use kvs_core::{
     Format, Key, Kind, NodeId, Prefix, RecordId, Timestamp, UnixMillis, Version, codec, rules,
 };
-use kvs_runtime::backup::{self, Manifest, Progress};
+use kvs_runtime::backup::{self, Manifest, Progress, private_folder};
 use kvs_runtime::cluster::replication::stored_members;
 use kvs_storage::local;
 use kvs_storage::records::deployments::{CURRENT_FOLDER, Current};
@@ -20,7 +20,7 @@ use kvs_storage::records::{self, MetaKeys};
 use kvs_storage::store::{Column, Read as _, RocksStore, StoreError, rows};
 use tempfile::TempDir;
 
-use crate::commands::backup::BackupFile;
+use crate::commands::backup::{BackupFile, KeyOptions};
 
 /// The store of a backup.
 pub(super) struct Source {
@@ -31,11 +31,11 @@ pub(super) struct Source {
 }
 
 impl Source {
-    pub(super) fn unpack(path: &str) -> Result<Self, Failure> {
-        let BackupFile { storage, name, folder, .. } = &BackupFile::open(path)?;
-        // A container may have no other folder that can be written.
-        let beside = TempDir::with_prefix_in(".merge-", folder).ok();
-        let folder = beside.map_or_else(|| TempDir::with_prefix("kvs-merge-"), Ok)?;
+    pub(super) fn unpack(path: &str, key: &KeyOptions) -> Result<Self, Failure> {
+        let BackupFile { storage, name, scratch, .. } = &BackupFile::open(path, key)?;
+        let beside = scratch.as_ref().and_then(|folder| private_folder(".merge-", folder).ok());
+        let folder =
+            beside.map_or_else(|| private_folder("kvs-merge-", &std::env::temp_dir()), Ok)?;
         let (files, progress) = (RocksStore::directory(folder.path()), Progress::default());
         std::fs::create_dir(&files)?;
         let unpack = || backup::unpack(&**storage, name, Some(&files), &progress);

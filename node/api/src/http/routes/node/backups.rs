@@ -7,8 +7,9 @@ use axum::body::Body;
 use futures_util::stream;
 use http::header::{CONTENT_DISPOSITION, CONTENT_LENGTH};
 use http::{HeaderValue, StatusCode};
-use kvs_client::{BackupStarted, BackupStatus, Backups as BackupList};
-use kvs_runtime::backup::storage::BackupStorageError;
+use kvs_client::BackupStarted;
+use kvs_client::full::{BackupStatus, Backups as BackupList};
+use kvs_runtime::backup::storage::{BackupStorageError, Stored};
 use kvs_runtime::backup::{BackupName, Backups, BeginError, Found};
 use kvs_runtime::node::Node;
 
@@ -18,6 +19,7 @@ use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::Error;
 
 const ARCHIVE: &str = "application/zstd";
+const ENCRYPTED_ARCHIVE: &str = "application/octet-stream";
 const CHUNK_BYTES: u64 = 256 << 10;
 
 /// `GET /api/backups`.
@@ -58,13 +60,15 @@ pub(crate) async fn download(call: Call, name: String) -> HandlerResult {
     let unknown = || Error::NoBackup(name.clone());
     let backup =
         BackupName::parse(&name).or_else(|| BackupName::of_archive(&name)).ok_or_else(unknown)?;
-    let file = backup.archive();
-    let (archive, size) = run_blocking(&call.node, move |backups| backups.open_archive(&backup))
-        .await?
-        .ok_or_else(unknown)?;
+    let plain = backup.archive();
+    let (archive, Stored { file, size }) =
+        run_blocking(&call.node, move |backups| backups.open_archive(&backup))
+            .await?
+            .ok_or_else(unknown)?;
     tracing::info!(file, caller = ?call.caller.subject(), "a backup is downloaded");
+    let content_type = if file == plain { ARCHIVE } else { ENCRYPTED_ARCHIVE };
     let mut response =
-        with_type(ARCHIVE, Body::from_stream(stream::try_unfold(archive, next_chunk)));
+        with_type(content_type, Body::from_stream(stream::try_unfold(archive, next_chunk)));
     let attachment = HeaderValue::try_from(format!("attachment; filename=\"{file}\""));
     response.headers_mut().extend(attachment.ok().map(|value| (CONTENT_DISPOSITION, value)));
     response.headers_mut().insert(CONTENT_LENGTH, size.into());
@@ -83,8 +87,8 @@ async fn next_chunk<R: Read + Send + 'static>(mut archive: R) -> io::Result<Opti
 
 pub(crate) fn describe_download(operation: Description) -> Description {
     let archive = response_with(
-        "The archive, with all keys and accounts. `kvs backup restore` takes it.",
-        &[(ARCHIVE, bytes().into())],
+        "The archive, with all keys and accounts, which may be encrypted with age. `kvs backup restore` takes it.",
+        &[(ARCHIVE, bytes().into()), (ENCRYPTED_ARCHIVE, bytes().into())],
     );
     operation.summary("Downloads a backup").answers_with(200, archive).refuses(&[404, 502])
 }
