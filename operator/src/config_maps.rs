@@ -15,6 +15,7 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{Patch, PatchParams};
 use kube::core::TypeMeta;
 use kube::runtime::controller::{Action, Controller};
+use kube::runtime::events::EventType;
 use kube::runtime::watcher;
 use kube::{Error, ResourceExt as _};
 use kvs_client::{Client, ClientError};
@@ -152,9 +153,16 @@ impl ConfigMapReconciler<'_> {
             Store { timestamps: keys.timestamps, cursor: current.cursor.clone(), ..source.store };
         let copied = self.update_object(&keys.values, &store, live).await?;
         let mut ready = copied.ready(self.map);
+        let exposure = config_map::exposure(self.map, &keys.values);
+        if let Some(warning) = exposure.clone().filter(|_| copied.changed) {
+            self.ctx.record_event(self.map, EventType::Warning, "SecretInConfigMap", warning).await;
+        }
         // An edge is made to work offline, so this is no reason to be unready.
-        if current.is_stale {
-            ready.message += "; the cluster is an edge that is not in sync with its hub";
+        let stale =
+            current.is_stale.then_some("the cluster is an edge that is not in sync with its hub");
+        for note in exposure.as_deref().into_iter().chain(stale) {
+            let separator = if ready.message.is_empty() { "" } else { "; " };
+            ready.message.extend([separator, note]);
         }
         match &current.newer_than_node {
             Some(key) => Err(newer_than_node(self.map, key).into()),

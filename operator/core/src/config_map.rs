@@ -273,6 +273,19 @@ impl Copied {
     }
 }
 
+/// A warning if secrets are copied into a `ConfigMap`, which many more users may read than a Secret.
+pub fn exposure(map: &KvsConfigMap, values: &Values) -> Option<String> {
+    let mut keys =
+        values.keys().map(|key| format!("{}/{key}", map.spec.prefix.trim_end_matches('/')));
+    let key = keys
+        .find(|key| kvs_types::secret::is_marked(key))
+        .filter(|_| map.spec.kind == ObjectKind::ConfigMap)?;
+    Some(format!(
+        "the ConfigMap {} has the secret {key}; use a KvsConfigMap with `kind: Secret` for it",
+        object_name(map)
+    ))
+}
+
 fn no_keys(map: &KvsConfigMap) -> ReadyCondition {
     let (cluster, prefix) = (&map.spec.cluster, &map.spec.prefix);
     ReadyCondition::not_ready("NoKeys", format!("{cluster} has no keys below {prefix}"))

@@ -411,3 +411,13 @@ fn the_cursor_is_saved_only_together_with_new_writes() {
     };
     assert_eq!(Position::of(&patch).cursor.unwrap(), "third");
 }
+
+#[test]
+fn a_secret_in_a_config_map_gets_a_warning_without_its_value() {
+    let (secret, open) = (bytes(&[("a", "1"), ("secrets/db", "plum7")]), bytes(&[("a", "1")]));
+    let warning = exposure(&map(json!({})), &secret).unwrap();
+    assert!(warning.contains("shop/web/secrets/db") && !warning.contains("plum7"), "{warning}");
+    assert!(exposure(&map(json!({ "prefix": "shop/secrets" })), &open).is_some());
+    assert_eq!(exposure(&map(json!({})), &open), None);
+    assert_eq!(exposure(&map(json!({ "kind": "Secret" })), &secret), None);
+}
