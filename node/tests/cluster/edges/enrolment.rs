@@ -2,9 +2,11 @@
 
 use std::fs;
 
+use assert_cmd::assert::OutputAssertExt as _;
+
 use super::losses::{back_up, restore};
 use super::{DAY, Hub, start_edge, until_error, until_mirrored, until_value};
-use crate::support::Home;
+use crate::support::{Home, kvs, one_line};
 
 /// Returns the setting for the devices.
 pub(super) fn create(hub: &Hub, options: &str) -> String {
@@ -74,4 +76,39 @@ async fn a_device_keeps_its_name_and_enrols_again_at_a_hub_that_has_lost_it() {
     let _edge =
         start_edge(&home.without_setting("node_id").with_settings("node_id: renamed\n")).await;
     until_value(&hub.root, "shops/shop-1/a", Some("1")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_first_copy_of_a_device_has_what_the_groups_of_its_enrolment_may_read() {
+    let hub = Hub::start("").await;
+    let file = create_for(&hub, 1);
+    for line in [
+        "group create tills --scope read:bank",
+        "group add tills shops",
+        "chown root:tills catalog/secrets",
+        "chmod cdwr---r---- catalog/secrets",
+        "put catalog/secrets/pin 7",
+    ] {
+        hub.run(line);
+    }
+    let edge = start_edge(&device(&hub, 2, "shop-1", &file)).await;
+    assert_eq!(edge.text("catalog/secrets/pin").await.as_deref(), Some("7"));
+
+    // A new file would give its maker the scopes of the group.
+    let scopes = "read:catalog admin:users:create admin:users:update admin:tokens:create admin:resources:update";
+    hub.run(&format!("user create lead --scope {}", scopes.replace(' ', " --scope ")));
+    let token = hub.run("token create --user lead");
+    let address = hub.home.address();
+    let create = |name| {
+        let line = format!(
+            "edge enrolment create {name} --names x-* --uses 1 --pull catalog --hub {address} --server {address}"
+        );
+        kvs()
+            .args(line.split(' '))
+            .env("KVS_TOKEN", token.trim())
+            .env("HOME", hub.home.folder())
+            .assert()
+    };
+    create("others").success();
+    one_line(&create("shops").code(1), ["read:bank"]);
 }

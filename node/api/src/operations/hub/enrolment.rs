@@ -1,5 +1,5 @@
 //! One file with which many devices become edges. It belongs to a user without scopes, so that it is disabled and deleted
-//! as an edge is.
+//! as an edge is. Each device joins the groups that this user has at that time.
 
 use std::time::Duration;
 
@@ -47,7 +47,11 @@ pub(crate) async fn create(
         |user: &User| known(context, |known| known.enrolments.get(&user.id).map(|_| ())).is_some();
     let user = match terms::user(context, &name).filter(is_enrolment) {
         Some(user) if user.disabled => return Err(AccountError::Disabled(name).into()),
-        Some(user) => user,
+        Some(user) => {
+            // The new file grants the scopes of its groups.
+            admin.check_manages_edge(Some(&user), &ScopeSet::EMPTY)?;
+            user
+        }
         None => admin.create_user(name, ScopeSet::EMPTY).await?,
     };
     let (mut terms, secret) =
@@ -114,7 +118,7 @@ pub(super) async fn enrol(
     // Before the turn too, so that callers without a file hold up nothing.
     find(context, file)?;
     let _turn = context.database().edges().turn_of_administrators().await;
-    let (file, state) = find(context, file)?;
+    let (enrolment, file, state) = find(context, file)?;
     let id = hash.map(|hash| user_id(name, hash));
     check_name(context, name, id, &file.names)?;
     let is_resumed = known(context, |known| Some(known.terms.contains_key(&id?))) == Some(true);
@@ -129,16 +133,16 @@ pub(super) async fn enrol(
         Terms { grant, secrets: vec![secret], enrolled_with: Some(file.secret_hash), ..file.terms };
     // Terms count only with their user, so an enrolment that is interrupted here can be repeated.
     super::save(context, &[EdgeRecord::Grant(id, terms)]).await?;
-    Ok(AccountAdmin::enrol_edge(&context.node, id, name.clone(), scopes).await?)
+    Ok(AccountAdmin::enrol_edge(&context.node, enrolment, id, name.clone(), scopes).await?)
 }
 
-/// The terms and the state of the file with this secret.
-fn find(context: &Context, secret: &str) -> Result<(EnrolmentTerms, String), Error> {
+/// The user, the terms and the state of the file with this secret.
+fn find(context: &Context, secret: &str) -> Result<(UserId, EnrolmentTerms, String), Error> {
     let (database, hash) = (context.database(), hash_secret(secret));
     let found = known(context, |known| {
         let (id, file) = known.enrolments.iter().find(|(_, file)| file.secret_hash == hash)?;
         let (directory, now) = (database.authenticator().directory(), database.now());
-        Some((file.clone(), describe(known, directory.user_by_id(*id, now)?, file, now).state))
+        Some((*id, file.clone(), describe(known, directory.user_by_id(*id, now)?, file, now).state))
     });
     found.ok_or_else(|| {
         Error::NotGranted(format!(

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_core::account::{AccountRecord, Name, User, may_change};
+use kvs_core::account::{AccountRecord, GroupMembership, Name, User, may_change};
+use kvs_core::decide::Condition;
 use kvs_core::token::Lifetimes;
 use kvs_core::{Right, Scope, ScopeSet, UserId};
 use kvs_storage::caller::AuthenticatedUser;
 
-use super::change::UserChange;
+use super::change::{UserChange, put};
 use super::{AccountAdmin, AccountError, CreatedToken, NewToken};
 use crate::node::Node;
 
@@ -48,15 +49,34 @@ impl AccountAdmin<'_> {
         }
     }
 
-    /// Creates the user of a device. The creator of its enrolment had these scopes.
+    /// Creates the user of a device, in the groups of its enrolment. The creator of that had these scopes.
     pub async fn enrol_edge(
         node: &Arc<Node>,
+        enrolment: UserId,
         id: UserId,
         name: Name,
         scopes: ScopeSet,
     ) -> Result<(), AccountError> {
         let created_at = node.database().now();
         let user = User { id, name: name.clone(), scopes, disabled: false, created_at };
+        let join = |group| {
+            put(
+                &AccountRecord::Membership(GroupMembership { group, user: id }),
+                Condition::Always,
+                created_at,
+            )
+        };
+        let memberships: Vec<_> = node
+            .database()
+            .authenticator()
+            .directory()
+            .groups_of(enrolment)
+            .map(|group| join(group.id))
+            .collect::<Result<_, _>>()?;
+        // They come first, so that no copy of the device lacks the keys of its groups. They count only with their user.
+        if !memberships.is_empty() {
+            AccountAdmin::for_node(node).write(memberships).await?;
+        }
         AccountAdmin::for_node(node).create(AccountRecord::User(user), "user", name).await
     }
 
