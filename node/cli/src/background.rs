@@ -5,7 +5,7 @@ use std::thread;
 use std::time::Duration;
 
 use clap::Args;
-use kvs_system::config::{self, DEFAULT_FILE, Environment};
+use kvs_system::config::{self, DEFAULT_FILE, Environment, Sources};
 use kvs_system::daemon::{self, InstanceName, InstanceRecord, LaunchError, Registry, State};
 use kvs_system::time::{Clock as _, SystemClock, monotonic};
 use rustix::process::{Pid, Signal};
@@ -104,6 +104,15 @@ impl Restart {
         let state = target.state(&registry)?;
         let known = record_of(&state).map(|record| record.config.clone());
         if let State::Running { pid, record } = state {
+            let sources = Sources {
+                file: known.clone(),
+                environment: environment.clone(),
+                ..Sources::default()
+            };
+            sources.load().map_err(|error| {
+                Failure::from(error)
+                    .map_reason(|reason| format!("{} keeps running: {reason}", target.name))
+            })?;
             stop(&registry, &target.name, pid, record.as_ref())?;
         }
         start(&registry, known.or(self.config).as_deref())

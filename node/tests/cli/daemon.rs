@@ -172,3 +172,15 @@ fn the_first_token_is_only_printed_on_a_terminal() {
     let (token, output) = started("kept", false);
     assert!(!output.contains(&token), "{output}");
 }
+
+#[test]
+fn a_restart_with_an_invalid_configuration_leaves_the_node_running() {
+    let machine = Machine::new();
+    let url = machine.start("node1");
+    machine.file("node1.yaml", "backup_recipient: []");
+    one_line(
+        &machine.kvs(["restart", "node1"]).assert().failure(),
+        ["backup_recipient", "keeps running"],
+    );
+    machine.put(&url, "a", "1");
+}
