@@ -84,7 +84,7 @@ pub mod full {
     pub use super::cluster::{ClusterStatus, Health, PeerStatus};
     pub use super::conflict::{Conflict, ConflictVersion};
     pub use super::deployment::{
-        Delivery, Deployment, DeploymentDetails, DeploymentLimits, DeploymentRequest,
+        Delivery, Deployment, DeploymentDetails, DeploymentLimits, DeploymentRequest, WithheldKey,
     };
     pub use super::deployment_intent::{CheckResult, DeploymentIntent, DeploymentKind, LastStage};
     pub use super::list::Revision;

@@ -35,6 +35,7 @@ mod revert;
 mod review;
 mod rollout;
 mod schedule;
+mod secrets;
 mod settings;
 mod source;
 mod stage;
@@ -83,6 +84,7 @@ Examples:
   kvs plan config --under shop
   kvs plan config --no-values --exit-code     the stages of config/kvs-apply.yaml
   kvs plan config --out reviewed.plan         for `kvs apply reviewed.plan`
+  kvs plan config --skip-secrets              without the key of SOPS
   kvs plan config --offline --stage prod      the merged values, without a node")]
 #[expect(clippy::struct_excessive_bools, reason = "each is an option of the command")]
 pub struct Plan {
@@ -105,6 +107,10 @@ pub struct Plan {
     /// Exit with 4 if there are differences
     #[arg(long)]
     exit_code: bool,
+
+    /// Leave out all keys with the segment `secrets`, so that encrypted files need no key
+    #[arg(long, conflicts_with = "out")]
+    skip_secrets: bool,
 
     /// Save the plan for `kvs apply FILE`. The file has all new values, also secrets
     #[arg(long, value_name = "FILE")]
@@ -171,7 +177,7 @@ impl Plan {
             return output::bytes(manifest::SCHEMA.as_bytes());
         };
         if self.offline {
-            let (target, _) = common.read(folder, Purpose::Validation)?;
+            let (target, _) = common.read(folder, Purpose::Validation, self.skip_secrets)?;
             return offline::run(
                 &target,
                 common.allowed,
@@ -188,7 +194,8 @@ impl Plan {
     }
 
     async fn compare(&self, folder: &Path, environment: &Environment) -> CommandResult {
-        let (target, origin) = self.common.read(folder, Purpose::Deployment)?;
+        let purpose = if self.out.is_some() { Purpose::PlanFile } else { Purpose::Deployment };
+        let (target, origin) = self.common.read(folder, purpose, self.skip_secrets)?;
         let client = self.common.remote.fixed_client(environment).await?;
         let review = self.common.review(&client, (&target, &origin), None).await?;
         let states = review.read_states().await?;
@@ -198,7 +205,7 @@ impl Plan {
             .await?;
         review.approve(&plans, None).await?;
         if let Some(file) = &self.out {
-            plan_file::write(file, &target, &plans, &review.stages_to_record(&plans).await?)?;
+            plan_file::write(file, &review, &plans).await?;
         }
         let differs = self.exit_code && !plans.iter().all(plan::Plan::is_empty);
         if differs { Err(Failure::Printed { code: exit::DIFFERS }) } else { Ok(()) }
@@ -208,7 +215,7 @@ impl Plan {
 impl Apply {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let (check, remote) = (self.check.check()?, &self.common.remote);
-        let (target, origin) = self.common.read(&self.folder, Purpose::Deployment)?;
+        let (target, origin) = self.common.read(&self.folder, Purpose::Deployment, false)?;
         let message = self.message.as_deref().or(target.subject.as_deref()).unwrap_or_default();
         let client = remote.fixed_client(environment).await?;
         let review = self.common.review(&client, (&target, &origin), Some(message)).await?;
@@ -242,12 +249,17 @@ impl Apply {
 }
 
 impl Common {
-    fn read(&self, path: &Path, purpose: Purpose) -> Result<(Target, Origin), Failure> {
+    fn read(
+        &self,
+        path: &Path,
+        purpose: Purpose,
+        skips_secrets: bool,
+    ) -> Result<(Target, Origin), Failure> {
         if !plan_file::is_at(path) {
             let git = Git::find(path);
-            return Ok((self.source.read(path, &git, purpose)?, Origin::Files(git)));
+            return Ok((self.source.read(path, &git, purpose, skips_secrets)?, Origin::Files(git)));
         }
-        if self.source.is_given() {
+        if self.source.is_given() || skips_secrets {
             return Err(Failure::usage(
                 "a plan file has its prefixes, values and commit; omit the options for them",
             ));

@@ -13,6 +13,7 @@ use rustix::process::Signal;
 
 use self::program::{EndOptions, Program};
 use self::variables::{Naming, Variables};
+use crate::difference::looks_secret;
 use crate::follow::{FollowOptions, Follower, Selection, Snapshot};
 use crate::process::{Children, Signals, ended_by, replace_with};
 use crate::remote::Remote;
@@ -120,6 +121,7 @@ impl Env {
             let snapshot = follower.next().await?;
             let variables = self.variables(&snapshot)?;
             if !variables.values.is_empty() {
+                self.note_missing_secrets(&snapshot);
                 return Ok(variables);
             }
             let prefixes: Vec<_> =
@@ -131,6 +133,18 @@ impl Env {
     fn variables(&self, snapshot: &Snapshot) -> Result<Variables, variables::Collision> {
         let naming = Naming { start: &self.prefix, is_raw: self.raw_names };
         Variables::new(snapshot, &self.prefixes, naming)
+    }
+
+    /// Keys that a mode hides look absent. An empty prefix is no error, since overrides are often optional.
+    fn note_missing_secrets(&self, snapshot: &Snapshot) {
+        let is_empty = |prefix: &&String| {
+            snapshot.get(prefix).is_none() && snapshot.below(prefix).next().is_none()
+        };
+        for prefix in self.prefixes.iter().filter(|prefix| looks_secret(prefix)).filter(is_empty) {
+            output::notice(format_args!(
+                "there is no key below {prefix} that you may read; check its name, mode and group"
+            ));
+        }
     }
 
     /// Prints lines that a shell can read, or an object.
@@ -198,6 +212,7 @@ impl Env {
             }
         };
         changed.omitted.iter().for_each(output::notice);
+        self.note_missing_secrets(snapshot);
         let is_changed = changed.values != variables.values;
         *variables = changed;
         if is_changed {

@@ -10,6 +10,7 @@ mod journal;
 mod layer;
 mod reading;
 mod sender;
+mod sops;
 mod source;
 mod walk;
 

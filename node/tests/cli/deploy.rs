@@ -12,6 +12,7 @@ mod readers;
 mod records;
 mod reports;
 mod rights;
+mod secrets;
 
 use assert_cmd::Command;
 use assert_cmd::assert::Assert;

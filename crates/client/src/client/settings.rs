@@ -21,6 +21,7 @@ use super::{Client, invalid_base, parse_base};
 use crate::ClientError;
 
 /// The fault of a token file without text.
+/// [`SettingsError::File`] was released without a field for the kind of fault, so this constant stands for one.
 const EMPTY: &str = "is empty";
 /// The port of an address that has neither scheme nor port.
 const DEFAULT_PORT: u16 = 8080;

@@ -232,6 +232,13 @@ pub struct Delivery {
     /// Up to 1,000 of those keys, as far as their history shows them and the caller may read them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub drifted_keys: Vec<String>,
+    /// With `verify`: whether modes hide keys of this deployed prefix from the caller, apart from those with the segment
+    /// `secrets`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hides_keys: Option<bool>,
+    /// With `verify`: the edges that pull a key which the deployment has written, but may not read it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub withheld: Vec<WithheldKey>,
     /// All members of the cluster, or the lone node.
     pub nodes: Vec<NodeDelivery>,
     /// The edges that pull keys of the prefix.
@@ -241,6 +248,16 @@ pub struct Delivery {
     /// What this node accepts. Nodes of release 0.3 omit this, and refuse `kind`, `schemas`, `stage` and `last_stage`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepts: Option<DeploymentLimits>,
+}
+
+/// A key whose mode keeps it from an edge. The edge confirms the deployment without it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct WithheldKey {
+    /// The name of the edge.
+    pub edge: String,
+    /// The first such key that the caller may read.
+    pub key: String,
 }
 
 /// The settings of a node that can refuse a deployment, for callers who may not request a dry run.
@@ -253,6 +270,8 @@ pub struct DeploymentLimits {
     pub json_depth: usize,
     /// The most items of a request.
     pub batch_items: usize,
+    /// The most bytes of a request.
+    pub batch_size: usize,
     /// Whether the node keeps history, without which it refuses retention periods and cannot undo a change.
     pub history: bool,
 }

@@ -13,6 +13,7 @@ mod records;
 mod revert;
 mod schemas;
 pub(crate) mod state;
+mod withheld;
 
 use kvs_client::full::{Deployment, DeploymentIntent};
 use kvs_client::{Stored, Value as ClientValue};

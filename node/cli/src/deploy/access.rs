@@ -80,6 +80,22 @@ pub(super) async fn disclosures(
     Ok(reasons)
 }
 
+/// Reports each mode that is meant for a group, while its key has none. Applications would silently lack those values.
+pub(super) fn note_missing_groups(plan: &Plan<'_>, options: &str) {
+    for (key, mode) in &plan.stage.modes {
+        let reads = |class| mode.0.allows(class, Permission::Read);
+        if reads(Class::Group)
+            && !reads(Class::Others)
+            && plan.state.modes.get(key).is_some_and(|it| !it.has_group)
+        {
+            output::notice(format_args!(
+                "{key} has no group, so only its owner and administrators can read it; run: kvs chown OWNER:GROUP {}{options}",
+                shell_word(key)
+            ));
+        }
+    }
+}
+
 /// Whether the node still knows of a deleted value at or below a key of the prefix.
 async fn had_values(client: &Client, prefix: &str, key: &str) -> Result<bool, ClientError> {
     let mut changes = client.changes_all(prefix, ChangesOptions::default());

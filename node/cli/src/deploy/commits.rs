@@ -18,7 +18,9 @@ impl Review<'_> {
         plan: &Plan<'_>,
     ) -> Result<Option<String>, Failure> {
         match self.origin {
-            Origin::PlanFile(basis) => Ok(basis.mismatch(at, plan)),
+            Origin::PlanFile(basis) => {
+                Ok(basis.mismatch(at, plan, self.commit_to_follow(plan).await?.as_deref()))
+            }
             Origin::Files(_) if self.allowed.any_commit => Ok(None),
             Origin::Files(git) => {
                 let Some(deployed) = self.commit_to_follow(plan).await? else { return Ok(None) };
@@ -101,7 +103,10 @@ impl Review<'_> {
     }
 
     /// The commit that was applied last and not undone. A rollback does not make the commits before that one new again.
-    async fn commit_to_follow(&self, plan: &Plan<'_>) -> Result<Option<String>, Failure> {
+    pub(super) async fn commit_to_follow(
+        &self,
+        plan: &Plan<'_>,
+    ) -> Result<Option<String>, Failure> {
         let Some(current) = &plan.state.current else { return Ok(None) };
         let is_applied = current.kind() == DeploymentKind::Apply;
         let commits = current.commit.as_deref().zip(self.target.commit.as_deref());

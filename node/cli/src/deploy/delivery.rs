@@ -6,7 +6,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::Args;
-use kvs_client::full::Delivery;
+use kvs_client::full::{Delivery, WithheldKey};
 use kvs_client::{Client, ClientError, ErrorClass, NodeDelivery};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -172,6 +172,14 @@ pub(super) fn lacking_edges(delivery: &Delivery) -> Vec<String> {
     first_lines(lacking, "edge")
 }
 
+/// A line about each of the first edges that may not read all keys of the deployment.
+pub(super) fn withheld(edges: &[WithheldKey]) -> Vec<String> {
+    first_lines(
+        edges.iter().map(|WithheldKey { edge, key }| format!("the edge {edge} may not read {key}")),
+        "edge",
+    )
+}
+
 fn describe(name: &str, confirmed: Option<&str>, reason: Option<&str>) -> String {
     let last = confirmed.map_or_else(
         || "has confirmed no deployment".to_owned(),
@@ -222,6 +230,8 @@ mod tests {
             current: None,
             drifted: None,
             drifted_keys: Vec::new(),
+            hides_keys: None,
+            withheld: Vec::new(),
             nodes,
             edges,
             now: 0,

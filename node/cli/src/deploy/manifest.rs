@@ -14,7 +14,7 @@ use serde_saphyr::{Spanned, UserMessageFormatter};
 use self::stages::StageFields;
 pub(super) use self::stages::{LayerEntry, StageEntry, select};
 use super::target::{Mode, Retention};
-use crate::import::folder::{Patterns, ReadOptions};
+use crate::import::folder::{Patterns, ReadOptions, Secrets};
 
 pub(super) const NAME: &str = "kvs-apply.yaml";
 /// The JSON Schema of a manifest, for editors.
@@ -32,12 +32,21 @@ pub(super) struct Manifest {
     pub(super) retention: Retention,
     pub(super) options: ReadOptions,
     pub(super) keeps_crlf: bool,
+    pub(super) secrets: Secrets,
     /// Whether layers are merged by field.
     pub(super) merges: bool,
     /// Whether `parse: false` says that files are meant to stay as they are.
     pub(super) wants_files: bool,
     pub(super) ignored: Patterns,
     pub(super) verbatim: Patterns,
+}
+
+impl Manifest {
+    pub(super) fn skip_secrets(&mut self) {
+        if self.secrets == Secrets::Decrypted {
+            self.secrets = Secrets::Skipped;
+        }
+    }
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -74,6 +83,7 @@ struct ReadFields {
     decimal: Option<Text>,
     rename: Vec<Text>,
     keep_crlf: bool,
+    sops: bool,
     verbatim: Vec<Text>,
 }
 
@@ -93,6 +103,7 @@ pub(super) fn parse(text: &str) -> Result<Manifest, Invalid> {
         retention: retention
             .map_or(Ok(Retention::Default), |text| convert(&text, parse_retention))?,
         keeps_crlf: read.keep_crlf,
+        secrets: if read.sops { Secrets::Decrypted } else { Secrets::Ordinary },
         merges: merge,
         wants_files: read.parse == Some(false),
         ignored: patterns(&ignore)?,

@@ -21,6 +21,8 @@ pub(super) struct Plan<'a> {
     pub(super) schemas: Vec<SchemaChange<'a>>,
     pub(super) modes: Vec<ModeChange<'a>>,
     pub(super) retention: Option<RetentionChange>,
+    /// Whether keys that look new may exist, but be hidden from the caller.
+    pub(super) is_partial: bool,
 }
 
 #[derive(Debug)]
@@ -61,6 +63,7 @@ impl<'a> Plan<'a> {
             schemas: schema_changes(stage, state),
             modes: mode_changes(stage, state),
             retention: None,
+            is_partial: state.has_hidden,
         };
         plan.retention = plan.retention_change(retention);
         plan
@@ -106,6 +109,23 @@ impl<'a> Plan<'a> {
         self.state.nodes.len() > 1 && self.modes.iter().any(|change| change.narrowed().is_some())
     }
 
+    /// A fingerprint that stays the same while an apply of this plan sets what protects its values.
+    pub(super) fn protected_fingerprint(&self) -> String {
+        let (mut retentions, mut modes) = (self.state.retentions.clone(), self.state.modes.clone());
+        retentions.extend(
+            self.retention
+                .filter(|it| !it.shortens())
+                .map(|it| (self.prefix().to_owned(), it.after)),
+        );
+        for ModeChange { key, before, after } in &self.modes {
+            modes.insert(
+                (*key).to_owned(),
+                KeyMode { mode: before.mode.and(*after), is_inherited: false, ..*before },
+            );
+        }
+        self.state.hash_with(None, &retentions, &modes)
+    }
+
     /// Whether the deployment writes the schemas together with the values.
     pub(super) fn carries_schemas(&self) -> bool {
         let texts =
@@ -139,11 +159,12 @@ impl<'a> Plan<'a> {
     }
 
     /// Whether a mode of the manifest, or the one that it replaces, hides the key from other users, or one of its layers is a
-    /// file such as `secrets.yaml`, whose name the key need not have.
+    /// file such as `secrets.yaml`, whose name the key need not have. A key that may be hidden from the caller counts too.
     pub(super) fn is_private(&self, key: &str) -> bool {
         let sources = self.stage.values.get(key).into_iter().flat_map(|entry| &entry.sources);
         let mut names = sources.filter_map(|source| source.file.path.rsplit('/').next());
         names.any(looks_secret)
+            || self.is_partial && !self.state.values.contains_key(key)
             || self.stage.mode_of(key).is_some_and(|(above, after)| {
                 let before = self.state.modes.get(above).map_or(after, |before| before.mode);
                 !before.and(after).allows(Class::Others, Permission::Read)

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::plan::Plan;
+use super::review::Review;
 use super::target::Target;
 use crate::{CommandResult, Failure};
 
@@ -34,24 +35,43 @@ pub(super) struct Basis {
     /// The prefixes that record the commit although they have no changes. Only Git can tell, which the apply may lack.
     #[serde(default)]
     recording: BTreeSet<String>,
+    /// For each stage. Files of release 0.3 lack this.
+    #[serde(default)]
+    stages: Vec<StageBasis>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct StageBasis {
+    /// With this fingerprint, an apply that was killed before it wrote the values can be repeated.
+    protected: String,
+    /// The commit that was applied last. A job that changes nothing may record no more than a newer one.
+    commit: Option<String>,
 }
 
 impl Basis {
     pub(super) fn records_commit(&self, at: usize, plan: &Plan<'_>) -> bool {
         self.recording.contains(plan.prefix())
             && plan.is_empty()
-            && self.mismatch(at, plan).is_none()
+            && self.fingerprints.get(at) == Some(&plan.state.fingerprint())
     }
 
-    /// Why the stage with this index is not as it was planned.
-    pub(super) fn mismatch(&self, at: usize, plan: &Plan<'_>) -> Option<String> {
+    /// Why the stage with this index is not as it was planned. `commit` is the one that was applied last.
+    pub(super) fn mismatch(
+        &self,
+        at: usize,
+        plan: &Plan<'_>,
+        commit: Option<&str>,
+    ) -> Option<String> {
         let prefix = plan.prefix();
         if !plan.state.nodes.iter().any(|node| self.nodes.contains(&node.id)) {
             return Some(format!(
                 "the plan for {prefix} was made for another store; check the server"
             ));
         }
-        (self.fingerprints.get(at) != Some(&plan.state.fingerprint())).then(|| {
+        let stage = self.stages.get(at);
+        let is_same = self.fingerprints.get(at) == Some(&plan.state.fingerprint())
+            || stage.is_some_and(|it| it.protected == plan.protected_fingerprint());
+        (!is_same || stage.is_some_and(|it| it.commit.as_deref() != commit)).then(|| {
             format!(
                 "{prefix} has changed since the plan was made, or modes hid keys from its author, who then needs \
                  admin:resources:read:{prefix}; make a new one with `kvs plan --out`"
@@ -60,16 +80,19 @@ impl Basis {
     }
 }
 
-pub(super) fn write(
-    path: &Path,
-    target: &Target,
-    plans: &[Plan<'_>],
-    recording: &[&Plan<'_>],
-) -> CommandResult {
+pub(super) async fn write(path: &Path, review: &Review<'_>, plans: &[Plan<'_>]) -> CommandResult {
+    let (target, recording, mut stages) =
+        (review.target, review.stages_to_record(plans).await?, Vec::new());
+    for plan in plans {
+        stages.push(StageBasis {
+            protected: plan.protected_fingerprint(),
+            commit: review.commit_to_follow(plan).await?,
+        });
+    }
     let fingerprints = plans.iter().map(|plan| plan.state.fingerprint()).collect();
     let nodes = plans.iter().flat_map(|plan| &plan.state.nodes).map(|node| node.id).collect();
     let recording = recording.iter().map(|plan| plan.prefix().to_owned()).collect();
-    let basis = Basis { nodes, fingerprints, recording };
+    let basis = Basis { nodes, fingerprints, recording, stages };
     let mut content = serde_json::to_vec(&PlanFile { kvs_plan: FORMAT, basis, target })?;
     content.push(b'\n');
     draft::replace(path, &content, PRIVATE, Survives::OldOrNew)

@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-use kvs_client::full::Deployment;
+use kvs_client::full::{Deployment, WithheldKey};
 use kvs_system::text::escaped;
 use serde::Serialize;
 
-use super::delivery::Count;
+use super::delivery::{self, Count};
 use crate::{format, output};
 
 #[derive(Debug, Serialize)]
@@ -35,6 +35,11 @@ pub(super) enum Event<'a> {
         nodes: Count,
         edges: Count,
         lacking: Vec<String>,
+    },
+    /// Modes keep some of the keys from these edges, which can be intended.
+    Withheld {
+        id: &'a str,
+        edges: &'a [WithheldKey],
     },
     CheckPassed {
         id: &'a str,
@@ -72,10 +77,9 @@ impl<'a> Event<'a> {
             return;
         }
         let lacking = match self {
-            Self::Delivered { lacking, .. } | Self::Unconfirmed { lacking, .. } => {
-                lacking.as_slice()
-            }
-            _ => &[],
+            Self::Delivered { lacking, .. } | Self::Unconfirmed { lacking, .. } => lacking.clone(),
+            Self::Withheld { edges, .. } => delivery::withheld(edges),
+            _ => Vec::new(),
         };
         let lines = lacking.iter().map(|line| format!("  {line}"));
         for line in [self.to_string()].into_iter().chain(lines) {
@@ -102,6 +106,11 @@ impl fmt::Display for Event<'_> {
             Self::Unconfirmed { nodes, edges, .. } => {
                 write!(f, "confirmed by only {}", counts(nodes, edges))
             }
+            Self::Withheld { edges, .. } => write!(
+                f,
+                "modes withhold keys from {}; if that is not intended, see `kvs chown` and `kvs group add`",
+                format::counted(edges.len(), "edge")
+            ),
             Self::CheckPassed { seconds, .. } => {
                 write!(f, "check passed after {}", format::duration(*seconds))
             }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use kvs_client::{JSON_CONTENT_TYPE, Value};
 use kvs_formats::import::Syntax;
@@ -16,7 +17,9 @@ use super::target::{FileValue, Source, Stage, below};
 use super::{review, violations};
 use crate::Failure;
 use crate::import::boundary::Boundary;
-use crate::import::folder::{self, Layer, Limits, Naming, Patterns, ReadOptions, Request};
+use crate::import::folder::{
+    self, Layer, Limits, Naming, Patterns, ReadOptions, Request, SourceFile,
+};
 
 /// A prefix may be larger than one deployment can change. More than this is rather a wrong path.
 const LIMITS: Limits = Limits { keys: 100_000, bytes: 256 << 20 };
@@ -58,10 +61,11 @@ impl<'a> Reader<'a> {
         &mut self,
         StageEntry { name, prefix, from }: &StageEntry,
     ) -> Result<Stage, Failure> {
+        let mut skipped = Vec::new();
         let layers = from
             .iter()
             .enumerate()
-            .map(|layer| self.layer(prefix, layer))
+            .map(|layer| self.layer(prefix, layer, &mut skipped))
             .collect::<Result<Vec<_>, _>>()?;
         let values = if self.manifest.merges {
             self.note_unmerged(from, &layers);
@@ -79,6 +83,7 @@ impl<'a> Reader<'a> {
             twins: twins.filter_map(|other| other.name.clone()).collect(),
             prefix: prefix.clone(),
             values,
+            skipped,
             schemas: self
                 .schemas
                 .iter()
@@ -121,6 +126,7 @@ impl<'a> Reader<'a> {
         &mut self,
         prefix: &str,
         (index, entry): (usize, &LayerEntry),
+        skipped: &mut Vec<Arc<SourceFile>>,
     ) -> Result<Values, Failure> {
         let path = path_of(self.root, &entry.path);
         if path != self.root {
@@ -140,10 +146,8 @@ impl<'a> Reader<'a> {
             excluded: &self.excluded,
             layer: &self.rules(entry, is_member),
         };
-        let files = if is_member { folder::read_member(request) } else { folder::read(request) };
-        let files = files.map_err(|failure| {
-            if is_folder { failure.map_reason(|reason| reason + ADVICE) } else { failure }
-        })?;
+        let files = if is_member { folder::read_member(request) } else { folder::read(request) }?;
+        skipped.extend(files.skipped);
         files.values.values().try_for_each(|value| refuse_manifest(&value.file.path))?;
         self.notes.extend(files.notes);
         // In a single file, such as an export, a text has the line endings that were meant.
@@ -151,7 +155,9 @@ impl<'a> Reader<'a> {
             !self.manifest.keeps_crlf && (is_folder || value.content_type() == JSON_CONTENT_TYPE)
         };
         let entry = |(name, folder::FileValue { value, file, line }): (String, _)| {
-            let converted = converts(&value).then(|| without_crlf(&value)).flatten();
+            // Git cannot have changed what was encrypted.
+            let converted =
+                (converts(&value) && file.secret.is_none()).then(|| without_crlf(&value)).flatten();
             (
                 below(prefix, &name),
                 FileValue {
@@ -174,6 +180,8 @@ impl<'a> Reader<'a> {
                 .clone()
                 .map_or(Naming::Own, if is_file { Naming::Instead } else { Naming::Below }),
             is_merged: self.manifest.merges,
+            secrets: self.manifest.secrets,
+            advice: if self.root.is_dir() { ADVICE } else { "" },
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The reasons against a plan that follow from what was read. A caller who may only read can find all of them.
 
 use clap::Args;
-use kvs_client::full::DeploymentLimits;
+use kvs_client::full::{DeploymentKind, DeploymentLimits};
 use kvs_client::{ErrorCode, JSON_CONTENT_TYPE, MAX_ATOMIC_BYTES, MAX_ATOMIC_KEYS, RefusedChange};
 use kvs_types::Right;
 
@@ -9,6 +9,7 @@ use super::delivery::unreachable_sites;
 use super::plan::Plan;
 use super::state::Caller;
 use super::target::FileValue;
+use super::writer::new_id;
 use crate::format::{counted, shell_word};
 
 /// The options that accept a risk.
@@ -72,10 +73,10 @@ fn other_stage(plan: &Plan<'_>) -> Option<String> {
 }
 
 pub(super) fn mass_delete(plan: &Plan<'_>) -> Option<String> {
-    let (prefix, all) = (plan.prefix(), plan.state.values.len());
+    let (prefix, all) = (plan.prefix(), plan.state.values.len() + plan.state.skipped);
     let deleted = plan.changes.iter().filter(|change| change.after.is_none()).count();
     let advice = "check the folder and the prefix, or add --allow-mass-delete";
-    if plan.stage.values.is_empty() {
+    if plan.stage.values.is_empty() && plan.stage.skipped.is_empty() {
         return Some(format!("there is no file with a value for {prefix}; {advice}"));
     }
     (deleted * 2 > all)
@@ -109,7 +110,7 @@ fn sites(plan: &Plan<'_>) -> Option<String> {
 
 /// What the settings of the node refuse.
 pub(super) fn of_limits(plan: &Plan<'_>) -> Vec<String> {
-    let Some(DeploymentLimits { value_size, json_depth, batch_items, history }) =
+    let Some(DeploymentLimits { value_size, json_depth, batch_items, batch_size, history }) =
         plan.state.accepts
     else {
         return Vec::new();
@@ -129,7 +130,10 @@ pub(super) fn of_limits(plan: &Plan<'_>) -> Vec<String> {
     let retention = plan.retention.filter(|change| !change.is_default && !history).map(|_| {
         format!("the node keeps no history, so {prefix} cannot have a retention period; write `retention: unchanged`")
     });
-    values.chain(items).chain(retention).collect()
+    let bytes = serde_json::to_vec(&plan.request(new_id('d'), DeploymentKind::Apply))
+        .map_or(0, |body| body.len());
+    let request = (bytes > batch_size && size(plan).is_none()).then(|| format!("the request for {prefix} has {bytes} bytes, and the node's limits.batch_size is {batch_size}"));
+    values.chain(items).chain(request).chain(retention).collect()
 }
 
 /// A node that would keep the values waiting for narrower modes.

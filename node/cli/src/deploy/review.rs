@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kvs_client::full::{DeploymentKind, DeploymentRequest};
 use kvs_client::{Client, DeploymentState, ErrorCode, RefusedChange};
-use kvs_types::Right;
+use kvs_types::{Right, secret};
 
 use super::check::Check;
 use super::git::Git;
@@ -48,7 +48,11 @@ impl<'a> Review<'a> {
         let mut states = Vec::new();
         for stage in &self.target.stages {
             let state = State::read(self.client, stage).await;
-            states.push(state.map_err(|error| Failure::for_key(&stage.prefix, error))?);
+            let mut state = state.map_err(|error| Failure::for_key(&stage.prefix, error))?;
+            if self.target.skips_secrets {
+                state.skip_secrets();
+            }
+            states.push(state);
         }
         Ok(states)
     }
@@ -71,7 +75,7 @@ impl<'a> Review<'a> {
                 ));
             }
             if self.is_for_others(prefix) && !self.caller.may(Right::ReadResources, prefix) {
-                omit_hidden_modes(plan);
+                allow_for_hidden_keys(plan, self.target.skips_secrets);
             }
         }
         note_caveat(self.target, &plans);
@@ -129,6 +133,9 @@ impl<'a> Review<'a> {
 
     async fn of_access(&self, plan: &Plan<'_>) -> Result<Vec<String>, Failure> {
         let options = self.remote.to_options_without_token();
+        if self.caller.may(Right::ReadResources, plan.prefix()) {
+            access::note_missing_groups(plan, &options);
+        }
         let mut reasons = access::overrides(self.client, plan, &options).await?;
         if !self.allowed.access.wider {
             reasons.extend(access::disclosures(self.client, plan).await?);
@@ -220,12 +227,20 @@ pub(super) fn note_caveat(target: &Target, plans: &[Plan<'_>]) {
     }
 }
 
-/// A caller who cannot see a mode would otherwise find it in every plan.
-fn omit_hidden_modes(plan: &mut Plan<'_>) {
-    let state = plan.state;
-    for change in plan.modes.extract_if(.., |change| change.may_be_hidden(state)) {
+/// Corrects the plan of a caller to whom hidden keys and modes look absent.
+fn allow_for_hidden_keys(plan: &mut Plan<'_>, skips_secrets: bool) {
+    let (state, prefix) = (plan.state, plan.prefix());
+    if !state.is_open {
+        plan.is_partial = true;
         output::notice(format_args!(
-            "you cannot see whether {} has the mode {} already, and keys that it hides look new to you",
+            "modes may hide keys of {prefix} from you, so this plan may lack deletes, and shows no values of keys that look new"
+        ));
+    }
+    // The caller would otherwise find these in every plan.
+    let hidden = plan.modes.extract_if(.., |change| change.may_be_hidden(state));
+    for change in hidden.filter(|it| !skips_secrets || !secret::is_marked(it.key)) {
+        output::notice(format_args!(
+            "you cannot see whether {} has the mode {} already, keys that it hides look new to you, and their deletes are missing",
             change.key, change.after
         ));
     }

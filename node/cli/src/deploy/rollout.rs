@@ -105,7 +105,9 @@ impl<'a> Rollout<'a> {
         self.wait(&deployment, written).await?;
         let Some(check) = self.check else { return Ok(()) };
         let result = self.run_check(check, &deployment, Some(&deployment.id)).await;
-        if matches!(result, Err(Stop::Undo(_))) {
+        // An interrupted check has no result.
+        if matches!(result, Err(Stop::Undo(_))) && self.interruption.unless(async {}).await.is_ok()
+        {
             // The undo is more urgent than a second attempt. The check then counts as unfinished, and so not as passed.
             let _unrecorded = self
                 .writer
@@ -172,6 +174,9 @@ impl<'a> Rollout<'a> {
 
     async fn wait(&self, deployment: &Deployment, written: &Written<'_>) -> Result<(), Stop> {
         let Some(share) = self.writer.options.wait.or(self.check.map(|_| Share::ALL)) else {
+            if self.plans.iter().any(|plan| plan.state.has_edges) {
+                self.writer.report_withheld(deployment).await;
+            }
             return Ok(());
         };
         let Deployment { prefix, id, .. } = deployment;

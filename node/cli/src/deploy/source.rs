@@ -5,13 +5,14 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use kvs_system::text;
+use kvs_types::secret;
 
 use super::git::{self, Git, Standing};
 use super::manifest::{self, Manifest, StageEntry};
 use super::reader::Reader;
 use super::target::{Stage, Target, parse_prefix};
-use super::{checkout, unmatched};
-use crate::import::folder::ReadOptions;
+use super::{checkout, review, secrets, unmatched};
+use crate::import::folder::{ReadOptions, Secrets};
 use crate::{Failure, output};
 
 /// What the files are read for.
@@ -20,6 +21,8 @@ pub(super) enum Purpose {
     /// They need no commit, and their stages may be for different stores.
     Validation,
     Deployment,
+    /// A deployment whose values are saved first.
+    PlanFile,
 }
 
 #[derive(Debug, Args)]
@@ -49,8 +52,25 @@ impl SourceOptions {
         texts.contains(&true) || others.contains(&true) || !self.stage.is_empty()
     }
 
-    pub(super) fn read(&self, path: &Path, git: &Git, purpose: Purpose) -> Result<Target, Failure> {
-        let (manifest, deploys) = (read_manifest(path)?, purpose == Purpose::Deployment);
+    pub(super) fn read(
+        &self,
+        path: &Path,
+        git: &Git,
+        purpose: Purpose,
+        skips_secrets: bool,
+    ) -> Result<Target, Failure> {
+        let (mut manifest, deploys) = (read_manifest(path)?, purpose != Purpose::Validation);
+        if manifest.secrets == Secrets::Decrypted && purpose == Purpose::PlanFile {
+            return Err(Failure::usage(
+                "a plan file would have the decrypted secrets; omit --out, and apply the reviewed commit instead",
+            ));
+        }
+        if skips_secrets {
+            manifest.skip_secrets();
+            output::notice(
+                "the keys below `secrets` are left out, so the apply may also change those",
+            );
+        }
         if deploys {
             self.require_repository(path, git)?;
         }
@@ -68,8 +88,16 @@ impl SourceOptions {
         let mut reader = Reader::new(path, &manifest, options)?;
         let stages: Result<Vec<_>, _> = entries.iter().map(|entry| reader.stage(entry)).collect();
         reader.notes.iter().for_each(output::notice);
-        let stages = stages?;
+        let mut stages = stages?;
+        review::refuse(
+            stages.iter().flat_map(secrets::exposed).collect(),
+            "Correct the manifest.",
+        )?;
         unmatched::check(&manifest, &stages)?;
+        for stage in stages.iter_mut().filter(|_| skips_secrets) {
+            stage.values.retain(|key, _| !secret::is_marked(key));
+            stage.schemas.retain(|pattern, _| !secret::is_marked(pattern));
+        }
         let head = git.commit(is_dirty(path, &manifest, &stages));
         let commit = self.commit.clone().or(head).filter(|_| deploys);
         if commit.as_ref().is_some_and(|commit| commit.ends_with(git::DIRTY)) {
@@ -78,7 +106,7 @@ impl SourceOptions {
             );
         }
         let subject = commit.as_deref().and_then(|commit| git.subject(commit));
-        Ok(Target { commit, subject, retention: manifest.retention, stages, caveat })
+        Ok(Target { commit, subject, retention: manifest.retention, stages, caveat, skips_secrets })
     }
 
     /// An older or incomplete checkout would otherwise pass for a plain folder.

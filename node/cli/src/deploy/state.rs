@@ -8,7 +8,7 @@ use kvs_client::{
     Client, ClientError, ErrorCode, NodeDelivery, PageOptions, TreeItem, TreeOptions,
 };
 use kvs_config::Duration;
-use kvs_types::{Key, Mode, Right, ScopeSet};
+use kvs_types::{Key, Mode, Right, ScopeSet, secret};
 use serde_json::value::RawValue;
 
 use super::older_nodes;
@@ -17,6 +17,7 @@ use super::target::{Stage, name_below};
 pub(crate) type Values = BTreeMap<String, TreeItem>;
 
 #[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub(super) struct State {
     /// The time of the node in Unix milliseconds, by which tokens expire.
     pub(super) read_at: u64,
@@ -30,6 +31,10 @@ pub(super) struct State {
     pub(super) accepts: Option<DeploymentLimits>,
     /// Whether the prefix has, or may have, keys that `values` lacks.
     pub(super) has_hidden: bool,
+    /// Whether the node has confirmed that modes hide nothing but marked secrets. A caller who may only read learns no more.
+    pub(super) is_open: bool,
+    /// The number of secrets that were left out of `values`.
+    pub(super) skipped: usize,
     /// The prefixes above and below it that have a current deployment.
     pub(super) nested: Vec<String>,
     pub(super) nodes: Vec<NodeDelivery>,
@@ -89,6 +94,8 @@ impl State {
             current,
             values,
             has_hidden: client.has_hidden(prefix).await? != Some(false),
+            is_open: delivery.hides_keys == Some(false),
+            skipped: 0,
             nested,
             nodes: delivery.nodes,
             has_edges: !delivery.edges.is_empty(),
@@ -96,6 +103,13 @@ impl State {
             retentions: retentions(client, prefix).await?,
             modes,
         })
+    }
+
+    pub(super) fn skip_secrets(&mut self) {
+        self.skipped = self.values.extract_if(.., |key, _| secret::is_marked(key)).count();
+        // Whether the files agree with such a write is unknown.
+        self.has_drifted &= self.drifted_keys.is_empty()
+            || !self.drifted_keys.iter().all(|key| secret::is_marked(key));
     }
 
     /// The current deployment, if its check has not ended or has failed without an undo.
@@ -117,16 +131,30 @@ impl State {
         self.values.keys().any(|other| name_below(key, other).is_some())
     }
 
-    /// A hash of all that a plan is made from. It has the ids of versions, and so reveals no values.
+    /// A hash of all that a plan is made from.
     pub(super) fn fingerprint(&self) -> String {
+        self.hash_with(
+            self.current.as_ref().map(|current| &current.id),
+            &self.retentions,
+            &self.modes,
+        )
+    }
+
+    /// The same with another deployment and other settings. It has the ids of versions, and so reveals no values.
+    pub(super) fn hash_with(
+        &self,
+        current: Option<&String>,
+        retentions: &BTreeMap<String, Duration>,
+        modes: &BTreeMap<String, KeyMode>,
+    ) -> String {
         let versions = self.values.iter().map(|(key, item)| (key, item.uuid));
-        let modes = self.modes.iter().map(|(key, of)| (key, of.mode.bits(), of.is_inherited));
+        let modes = modes.iter().map(|(key, of)| (key, of.mode.bits(), of.is_inherited));
         let schemas = self.schemas.iter().map(|(pattern, schema)| (pattern, schema.get()));
         let parts = serde_json::json!([
-            self.current.as_ref().map(|current| &current.id),
+            current,
             versions.collect::<Vec<_>>(),
             schemas.collect::<Vec<_>>(),
-            self.retentions,
+            retentions,
             modes.collect::<Vec<_>>(),
         ]);
         blake3::hash(parts.to_string().as_bytes()).to_hex().to_string()

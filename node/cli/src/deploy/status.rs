@@ -1,7 +1,7 @@
 //! `kvs deployment status`.
 
 use kvs_client::DeploymentState;
-use kvs_client::full::{Delivery, Deployment};
+use kvs_client::full::{Delivery, Deployment, DeploymentKind};
 use kvs_system::config::Environment;
 use kvs_system::text::escaped;
 
@@ -55,6 +55,12 @@ pub(super) async fn run(
 
 async fn expect_checked(writer: Writer<'_>, deployment: &Deployment) -> CommandResult {
     let deployment = older_nodes::with_intent(writer.client, deployment.clone()).await?;
+    if deployment.current
+        && matches!(deployment.kind(), DeploymentKind::Announcement | DeploymentKind::Barrier)
+    {
+        let reason = "an apply has begun to narrow modes, but has not written its values; unless its job still runs, repeat it";
+        return Err(Failure::with_code(reason, exit::UNCONFIRMED));
+    }
     let Some(origin) = deployment.origin().filter(|_| deployment.is_unchecked()) else {
         return Ok(());
     };
@@ -89,5 +95,6 @@ fn print(Deployment { prefix, id, state, .. }: &Deployment, found: &Delivery) ->
         ]);
         lacking.for_each(|line| table.row([String::new(), String::new(), line]));
     }
-    table.print()
+    table.print()?;
+    delivery::withheld(&found.withheld).iter().try_for_each(|line| output::report(escaped(line)))
 }

@@ -24,6 +24,8 @@ pub(super) struct Target {
     pub(super) stages: Vec<Stage>,
     #[serde(skip)]
     pub(super) caveat: Option<Caveat>,
+    #[serde(skip)]
+    pub(super) skips_secrets: bool,
 }
 
 /// A complete prefix. All keys and patterns begin with it.
@@ -38,6 +40,9 @@ pub(super) struct Stage {
     pub(super) values: BTreeMap<String, FileValue>,
     pub(super) schemas: BTreeMap<String, Box<RawValue>>,
     pub(super) modes: BTreeMap<String, Mode>,
+    /// The files that `--skip-secrets` has left out.
+    #[serde(skip)]
+    pub(super) skipped: Vec<Arc<SourceFile>>,
 }
 
 impl Stage {

@@ -59,10 +59,19 @@ fn judge(kind: &str, name: &str, applies: Applies, stages: &[Stage]) -> Option<S
                 .keys()
                 .map(String::as_str)
                 .chain(documents)
+                .chain(stage.skipped.iter().filter_map(|file| file.secret.as_deref()))
                 .find(|key| applies(&rule, shorten(key)))
         })
     };
-    if find(name, whole).is_some() {
+    // The keys within a file that was not decrypted are unknown.
+    let may_apply = |stage: &Stage| {
+        stage
+            .skipped
+            .iter()
+            .flat_map(|file| &file.secret)
+            .any(|key| is_covered(key, &below(&stage.prefix, name)))
+    };
+    if find(name, whole).is_some() || stages.iter().any(may_apply) {
         return None;
     }
     let shown = if name.is_empty() { "." } else { name };

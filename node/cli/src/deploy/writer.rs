@@ -11,7 +11,7 @@ use super::exit;
 use super::progress::Event;
 use crate::format::shell_word;
 use crate::remote::Remote;
-use crate::{CommandResult, Failure};
+use crate::{CommandResult, Failure, output};
 
 /// For how long a request is repeated at most. A node restarts within this time.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -112,15 +112,34 @@ impl Writer<'_> {
         let (nodes, edges) = (Count::of_nodes(&found.nodes), Count::of_edges(&found));
         let lacking =
             [delivery::lacking_nodes(&found.nodes), delivery::lacking_edges(&found)].concat();
-        if share.is_reached(&found) {
-            self.report(prefix, &Event::Delivered { id, nodes, edges, lacking });
+        let is_reached = share.is_reached(&found);
+        let event = if is_reached {
+            Event::Delivered { id, nodes, edges, lacking }
+        } else {
+            Event::Unconfirmed { id, nodes, edges, lacking }
+        };
+        self.report(prefix, &event);
+        if edges.all > 0 {
+            self.report_withheld(deployment).await;
+        }
+        if is_reached {
             return Ok(());
         }
-        self.report(prefix, &Event::Unconfirmed { id, nodes, edges, lacking });
         Err(unconfirmed(format!(
             "is not confirmed after the --timeout of {}",
             self.options.timeout
         )))
+    }
+
+    /// Names the edges that may not read all keys of a deployment.
+    pub(super) async fn report_withheld(&self, Deployment { prefix, id, .. }: &Deployment) {
+        match self.client.full().delivery(prefix, Some(id), true).await {
+            Ok(found) if found.withheld.is_empty() => {}
+            Ok(found) => self.report(prefix, &Event::Withheld { id, edges: &found.withheld }),
+            Err(error) => output::notice(format_args!(
+                "cannot find out whether all edges may read the keys of {id}: {error}"
+            )),
+        }
     }
 
     pub(super) fn report(&self, prefix: &str, event: &Event<'_>) {

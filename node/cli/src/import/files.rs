@@ -3,7 +3,7 @@
 use std::collections::{HashMap, HashSet};
 use std::ffi::OsStr;
 use std::fs::File;
-use std::io::{self, Read as _};
+use std::io::{self, Cursor, Read};
 use std::iter;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,9 +13,11 @@ use kvs_formats::import::{
     self, Content, Entry, Format, Found, Interrupted, Step, Syntax, check_checkout, repeated_name,
 };
 use kvs_system::text::{self, TextReader, escaped};
+use kvs_types::secret;
 
 use super::layer::Naming;
 use super::reading::Reading;
+use super::sops::{self, Secrets};
 use super::walk::{self, Listed};
 use crate::Failure;
 
@@ -23,6 +25,9 @@ use crate::Failure;
 const MAX_VALUE: usize = 64 << 20;
 /// The bytes at the start of a file in which an import looks for mistakes that no parser reports.
 const INSPECTED: usize = 1 << 20;
+
+/// The kind of a file that is left out instead of being decrypted.
+pub(super) const SKIPPED_SECRET: &str = "secret";
 
 pub(super) type Steps = Box<dyn Iterator<Item = Result<Step, Interrupted>>>;
 
@@ -33,18 +38,16 @@ pub struct SourceFile {
     pub path: String,
     /// If it was parsed as one document: its syntax, and the key that it has unless it is split.
     pub document: Option<(Syntax, String)>,
+    /// If it has to be encrypted: the key that its values are at or below.
+    pub secret: Option<String>,
 }
 
 impl SourceFile {
-    pub(super) fn new(
-        path: String,
-        parsed: Option<(Format, &str)>,
-        reading: &Reading,
-    ) -> Arc<Self> {
+    pub(super) fn new(path: String, parsed: Option<(Format, &str)>, reading: &Reading) -> Self {
         let document = parsed.and_then(|(format, name)| {
             Some((Syntax::of_format(format)?, reading.keys.key(name).ok()?))
         });
-        Arc::new(Self { path, document })
+        Self { path, document, secret: None }
     }
 }
 
@@ -92,9 +95,9 @@ pub(super) fn parse(
         doubt = import::old_boolean(&start)
             .map(|line| Ok(Step::Note(format!("line {line}: {advice}"))));
     }
-    let keys = reading.keys.clone();
+    let (remark, keys) = (reading.layer.secrets.remark(&start), reading.keys.clone());
     let steps = import::read_below(above.to_owned(), format, text, &reading.options, keys);
-    Ok(Box::new(doubt.into_iter().chain(steps)))
+    Ok(Box::new(remark.map(Ok).or(doubt).into_iter().chain(steps)))
 }
 
 /// The steps of a folder, each with the path of its file. A file is read when it is needed. Messages do not name the
@@ -109,7 +112,8 @@ pub(super) fn of_folder(
     let folder = Folder { root: root.to_owned(), verbatim: verbatim_names(root)?, reading };
     let steps = listed.into_iter().flat_map(move |Listed { name, step }| {
         let file = folder.source(&name);
-        let steps = step.map_or_else(|| folder.read(&name), |step| Ok(one(step)));
+        let steps =
+            step.map_or_else(|| folder.read(&name, file.secret.is_some()), |step| Ok(one(step)));
         until_interrupted(steps).map(move |step| (Arc::clone(&file), step))
     });
     let mut files = HashMap::new();
@@ -177,8 +181,24 @@ struct Folder {
 }
 
 impl Folder {
-    fn read(&self, name: &str) -> Result<Steps, String> {
+    fn read(&self, name: &str, is_secret: bool) -> Result<Steps, String> {
         let file = File::open(self.root.join(name)).map_err(|error| error.to_string())?;
+        if !is_secret {
+            return self.convert(name, file);
+        }
+        let bytes = self.bytes(file)?;
+        if self.reading.layer.secrets == Secrets::Skipped {
+            sops::ciphertext(&bytes)?;
+            return Ok(one(Step::LeftOut { name: name.to_owned(), kind: SKIPPED_SECRET }));
+        }
+        let content = sops::decrypt(name, &bytes)?;
+        if matches!(self.parsing(name), Some((Format::Env, _))) {
+            sops::check_variables(&content)?;
+        }
+        self.convert(name, Cursor::new(content))
+    }
+
+    fn convert(&self, name: &str, file: impl Read + 'static) -> Result<Steps, String> {
         if self.is_verbatim(name) {
             return Ok(self.value(name, Content::untyped(self.bytes(file)?)));
         }
@@ -191,11 +211,20 @@ impl Folder {
 
     fn source(&self, name: &str) -> Arc<SourceFile> {
         let (path, parsing) = (self.root.join(name).to_string_lossy().into(), self.parsing(name));
-        SourceFile::new(
+        let file = SourceFile::new(
             path,
             parsing.as_ref().map(|(format, stem)| (*format, stem.as_str())),
             &self.reading,
-        )
+        );
+        let (layer, named) =
+            (&self.reading.layer, parsing.map_or_else(|| self.named(name), |(_, stem)| stem));
+        let key = (layer.secrets != Secrets::Ordinary)
+            .then(|| self.reading.keys.key(without_own_value(&named)).unwrap_or_default());
+        // The key counts too, so that a layer can give the mark to a file that must keep its place.
+        let secret = key.filter(|key| {
+            secret::is_marked(key) || secret::is_marked(&layer.folder.join(name).to_string_lossy())
+        });
+        Arc::new(SourceFile { secret, ..file })
     }
 
     /// The format of a file that is parsed, and the name that precedes its own names.
@@ -223,7 +252,7 @@ impl Folder {
             || layer.verbatim.covers(Path::new(""), &layer.folder.join(name), false)
     }
 
-    fn bytes(&self, file: File) -> Result<Vec<u8>, String> {
+    fn bytes(&self, file: impl Read) -> Result<Vec<u8>, String> {
         let most = self.reading.limits.map_or(MAX_VALUE, |limits| limits.bytes);
         let mut bytes = Vec::new();
         let mut start = file.take(u64::try_from(most).unwrap_or(u64::MAX).saturating_add(1));
@@ -247,6 +276,12 @@ impl Folder {
             }
             _ => None,
         };
+        let remark = self
+            .reading
+            .layer
+            .secrets
+            .remark(&String::from_utf8_lossy(content.as_bytes()))
+            .or(remark);
         Ok(Box::new(remark.map(Ok).into_iter().chain(self.value(name, content))))
     }
 

@@ -23,6 +23,7 @@ use super::files::{self, in_file, until_interrupted};
 pub use super::layer::{Layer, Naming, Patterns};
 use super::reading::Reading;
 pub use super::reading::{Limits, ReadOptions};
+pub use super::sops::Secrets;
 use super::source::unreadable;
 use crate::Failure;
 
@@ -48,6 +49,8 @@ pub struct Files {
     pub values: BTreeMap<String, FileValue>,
     /// What was left out or may surprise, for [`crate::output::notice`]. Always show these.
     pub notes: Vec<String>,
+    /// The secrets that were not decrypted.
+    pub skipped: Vec<Arc<SourceFile>>,
 }
 
 #[derive(Clone, Debug)]
@@ -101,12 +104,12 @@ fn read_in(
         let mut text = text.map_err(|error| unreadable(&name, &error))?;
         let format =
             reading.format.map_or_else(|| files::recognise(&name, &mut text, &reading), Ok)?;
-        let file = SourceFile::new(name, Some((format, "")), &reading);
+        let file = Arc::new(SourceFile::new(name, Some((format, "")), &reading));
         for step in until_interrupted(files::parse("", format, text, &reading)) {
             collector.add(&file, step)?;
         }
     }
-    collector.finish()
+    collector.finish(layer.advice)
 }
 
 impl Files {
@@ -126,6 +129,7 @@ struct Collector {
     files: Files,
     bytes: usize,
     errors: Vec<String>,
+    needs_advice: bool,
     /// Folds the errors that repeat within one file. Each invalid file is named.
     repeats: (String, Repeats),
 }
@@ -133,7 +137,7 @@ struct Collector {
 impl Collector {
     fn new(prefix: String, limits: Limits) -> Self {
         let (files, errors, repeats) = Default::default();
-        Self { prefix, limits, files, bytes: 0, errors, repeats }
+        Self { prefix, limits, files, bytes: 0, errors, needs_advice: false, repeats }
     }
 
     /// Fails at once if a limit is exceeded.
@@ -147,6 +151,10 @@ impl Collector {
                 };
                 Step::Invalid(format!("{place}: {reason}"))
             }
+            Step::LeftOut { kind: files::SKIPPED_SECRET, .. } => {
+                self.files.skipped.push(Arc::clone(source));
+                return Ok(());
+            }
             Step::LeftOut { name, .. } if is_bookkeeping(&name) => return Ok(()),
             Step::LeftOut { name, kind } if file.ends_with(&name) => {
                 Step::Note(format!("left out ({kind})"))
@@ -158,7 +166,10 @@ impl Collector {
         };
         match in_file(file, step) {
             Step::Note(message) => self.files.notes.push(without_values(message)),
-            Step::Invalid(message) => self.refuse(file, without_values(message)),
+            Step::Invalid(message) => {
+                self.needs_advice |= source.secret.is_none();
+                self.refuse(file, without_values(message));
+            }
             Step::Write { .. } | Step::LeftOut { .. } => {}
         }
         Ok(())
@@ -208,19 +219,21 @@ impl Collector {
         }
     }
 
-    fn finish(mut self) -> Result<Files, Failure> {
+    fn finish(mut self, advice: &str) -> Result<Files, Failure> {
         self.errors.extend(self.repeats.1.count_line());
         if self.errors.is_empty() {
             Ok(self.files)
         } else {
-            Err(Failure::new(self.errors.join("\n")))
+            Err(Failure::new(self.errors.join("\n") + if self.needs_advice { advice } else { "" }))
         }
     }
 }
 
-/// Whether a hidden name belongs to Git, macOS or a mounted ConfigMap, and so cannot be content.
+/// Whether a hidden name belongs to Git, SOPS, macOS or a mounted ConfigMap, and so cannot be content.
 fn is_bookkeeping(name: &str) -> bool {
     let name = name.rsplit('/').next().unwrap_or(name);
     let is_mount = name == MOUNTED_DATA || name.starts_with("..20");
-    is_mount || [".git", ".gitattributes", ".gitignore", ".gitkeep", ".DS_Store"].contains(&name)
+    is_mount
+        || [".git", ".gitattributes", ".gitignore", ".gitkeep", ".sops.yaml", ".DS_Store"]
+            .contains(&name)
 }

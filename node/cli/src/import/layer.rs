@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use ignore::gitignore::{Gitignore, GitignoreBuilder};
 
+use super::sops::Secrets;
+
 #[derive(Clone, Debug, Default)]
 pub struct Layer {
     /// The folder that is read, below that of the manifest, to which the patterns are relative.
@@ -14,6 +16,9 @@ pub struct Layer {
     pub naming: Naming,
     /// Whether its documents are merged with those of other layers.
     pub is_merged: bool,
+    pub secrets: Secrets,
+    /// What follows the errors of files that are no secrets.
+    pub advice: &'static str,
 }
 
 /// The names by which files give keys.

@@ -236,6 +236,12 @@ impl View<'_> {
         Ok(self.caller.decide(Action::Read, &acl.to_read(key), self.now).is_allowed())
     }
 
+    /// What authorization for a key depends on, if the caller may read it.
+    pub fn readable_acl(&self, key: &Key) -> Result<Option<AclContext>, StoreError> {
+        let head = self.row(&RecordId::value(key.clone()))?.map(|(_, version)| version.head());
+        self.may_read(key, head.as_ref())?.then(|| self.acl_context(key, head)).transpose()
+    }
+
     /// Whether there is a value that the caller may not read.
     pub fn hides(&self, key: &Key) -> bool {
         if self.caller.is_unrestricted() {

@@ -5,7 +5,7 @@
 //! within a segment, it would let a caller search for the names.
 
 use kvs_core::access::Action;
-use kvs_core::{Key, Kind, Prefix, Right};
+use kvs_core::{Key, Kind, Prefix, Right, secret};
 
 use super::acl::ListAccess;
 use super::{View, head_of, record_of};
@@ -59,5 +59,35 @@ impl View<'_> {
             }
         }
         Ok(Some(is_found && may_know))
+    }
+
+    /// Whether modes hide more than marked secrets. Any reader may learn that of a deployed prefix, whose records count the
+    /// hidden keys anyway. An empty private folder counts too.
+    pub fn hides_unmarked(&self, deployed: &Key) -> Result<bool, StoreError> {
+        if self.caller.is_unrestricted()
+            || self.caller.scopes().permits_on(Right::ReadResources, deployed)
+        {
+            return Ok(false);
+        }
+        let mut access = ListAccess::new(self);
+        for kind in [Kind::Meta, Kind::Value] {
+            let (start, end) = Prefix::Under(deployed.clone()).range_with_own(kind);
+            let mut rows = self.read.scan(Column::Data, &start, &end);
+            while let Some((row_key, value)) = rows.next()? {
+                let (key, head) = (record_of(row_key)?.key, head_of(row_key, value)?);
+                if secret::is_marked(key.as_str()) || head.absence(self.now).is_some() {
+                    continue;
+                }
+                let is_readable = if kind == Kind::Meta {
+                    self.may_read_metadata(&key)?
+                } else {
+                    access.may_read(&key, &head)?
+                };
+                if !is_readable {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
     }
 }

@@ -120,6 +120,9 @@ fn a_signal_during_a_check_undoes_the_rollout() {
         assert_eq!(apply.wait().unwrap().code(), Some(6));
         assert!(test_kill_process(check).is_err());
         assert_eq!(shop.carts(), ["1", "1"]);
+        let shown =
+            shop.run(&format!("deployment show shop/main {}", shop.listed("shop/main", "id")[1]));
+        assert!(shown.contains("undone") && !shown.contains("failed"), "{shown}");
     }
 }
 

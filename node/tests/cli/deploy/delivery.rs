@@ -59,6 +59,17 @@ fn an_edge_confirms_what_it_has_stored() {
     shop.write([("tax", "19")]);
     prints(&shop.apply("--wait --local hub").success(), ["delivered: 1/1 nodes, 1/1 edges"]);
     assert_eq!(shop.machine.get(&edge, "shop/tax"), "19");
+    shop.write([("vault/pin", "1"), ("kvs-apply.yaml", "modes: {vault: cdwr--------}")]);
+    for line in [
+        "apply config --under shop --yes",
+        "apply config --under shop --yes --wait",
+        "deployment status shop",
+    ] {
+        prints(
+            &shop.kvs(&format!("{line} --local hub")).success(),
+            ["store-17 may not read shop/vault/pin"],
+        );
+    }
     shop.machine.run(["stop", "store"]);
     shop.write([("tax", "7")]);
     prints(&shop.apply("--wait --timeout 1s --local hub").code(5), ["0/1 edges", "store-17"]);

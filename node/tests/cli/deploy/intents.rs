@@ -31,7 +31,7 @@ fn with_another_schema() -> Shop {
 impl Shop {
     /// Kills an apply once so many of its writes are done. Reads change nothing, so this covers a kill after any request.
     /// Returns false if the apply has no further write.
-    fn kill_after(&self, writes: usize, check: &str) -> bool {
+    fn kill_after(&self, writes: usize, source: &str, check: &str) -> bool {
         let (count, (stops, stop)) = (AtomicUsize::new(0), mpsc::channel());
         let reaches = stops.clone();
         let server = proxy(self, move |part| {
@@ -46,7 +46,7 @@ impl Shop {
             }
             false
         });
-        let mut command = self.process(&format!("apply config --yes --server {server} --check"));
+        let mut command = self.process(&format!("apply {source} --yes --server {server} --check"));
         let mut apply =
             command.arg(check).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         let id = apply.id().try_into().unwrap();
@@ -71,7 +71,7 @@ fn every_kill_ends_like_one_run(check: &str, code: i32, cart: &str) {
         let manifest =
             format!("{STAGES}schemas: {{cart: cart.json}}\nmodes: {{cart: cdwrcdwr----}}");
         shop.write([("kvs-apply.yaml", &manifest)]);
-        let was_killed = shop.kill_after(writes, check);
+        let was_killed = shop.kill_after(writes, "config", check);
         if was_killed {
             shop.check(check, "").code(code);
         }
@@ -98,6 +98,23 @@ fn a_rollout_that_is_killed_anywhere_and_repeated_passes_like_one_run() {
 #[test]
 fn a_rollout_that_is_killed_anywhere_and_repeated_is_undone_like_one_run() {
     every_kill_ends_like_one_run(FAILS_IN_MAIN, 6, "1");
+}
+
+#[test]
+fn a_plan_file_that_narrows_modes_is_killed_anywhere_and_repeated_on_another_machine() {
+    let shop = super::delivery::two_nodes();
+    shop.write([("kvs-apply.yaml", "modes: {tax: cdwr--------}")]);
+    for writes in 0.. {
+        shop.run(&format!("plan config --under shop{writes} --out saved.plan"));
+        if !shop.kill_after(writes, "saved.plan", "true") {
+            return assert!(writes >= 6, "the proxy has seen only {writes} writes");
+        }
+        let status = format!("deployment status shop{writes} --wait");
+        shop.kvs(&status).failure();
+        shop.command("apply saved.plan --yes --check true").env_remove("HOME").assert().success();
+        shop.run(&status);
+        shop.run(&format!("plan config --under shop{writes} --exit-code"));
+    }
 }
 
 #[test]

@@ -4,11 +4,11 @@ use super::{Shop, prints};
 use crate::cli::growth::start;
 use crate::support::{Home, Machine, TestClock, stderr, stdout};
 
-const OWN_PREFIX: &str = "read:shop write:shop delete:shop";
-const ADMINISTERS: &str = "admin:resources:read:shop admin:resources:update:shop";
+pub(super) const OWN_PREFIX: &str = "read:shop write:shop delete:shop";
+pub(super) const ADMINISTERS: &str = "admin:resources:read:shop admin:resources:update:shop";
 
 impl Shop {
-    fn with_accounts() -> Self {
+    pub(super) fn with_accounts() -> Self {
         let machine = Machine::new();
         let url = start(&machine, "node1", "");
         let shop = Self { machine, url };
@@ -16,12 +16,12 @@ impl Shop {
         shop
     }
 
-    fn admin(&self, line: &str) -> String {
+    pub(super) fn admin(&self, line: &str) -> String {
         self.run(&format!("{line} --local node1"))
     }
 
     /// Creates a user, and returns the option with a token.
-    fn user(&self, name: &str, scopes: &str) -> String {
+    pub(super) fn user(&self, name: &str, scopes: &str) -> String {
         self.admin(&format!("user create {name} --scope {}", scopes.replace(' ', " --scope ")));
         format!("--token {}", self.admin(&format!("token create --user {name}")))
     }
@@ -191,4 +191,30 @@ fn an_undo_changes_no_schema_that_its_caller_may_not_change() {
     prints(&shop.kvs(&format!("deployment undo shop --yes {ci}")).success(), ["was not undone"]);
     assert_eq!(shop.admin("get shop/cart"), "1\n");
     shop.kvs(&format!("put shop/cart 6 {ci}")).code(1);
+}
+
+#[test]
+fn the_plan_of_a_reader_shows_new_values_only_while_no_mode_may_hide_them() {
+    let shop = Shop::with_accounts();
+    let reader = shop.user("reader", "read:shop");
+    shop.write([("vault/pin", "plum7")]);
+    shop.admin("chmod cdwr-------- shop/secrets");
+    shop.admin("apply config --under shop --yes");
+    shop.write([("new", "pear3")]);
+    prints(&shop.plan(&reader).success(), ["pear3"]);
+    for private in ["shop/vault", "shop"] {
+        shop.admin(&format!("chmod cdwr-------- {private}"));
+        let plan = shop.plan(&reader).success();
+        prints(&plan, ["may lack deletes"]);
+        assert!(!stdout(&plan).contains("plum7"), "{private}");
+    }
+}
+
+#[test]
+fn the_plan_of_a_reader_fails_if_the_request_would_be_too_large() {
+    let machine = Machine::new();
+    let url = start(&machine, "node1", "limits: {value_size: 1KiB, batch_size: 2KiB}\n");
+    let (shop, text) = (Shop { machine, url }, "a".repeat(1_000));
+    shop.write([("a", &text), ("b", &text), ("c", &text)]);
+    prints(&shop.plan(&shop.user("reader", "read:shop")).code(1), ["limits.batch_size"]);
 }

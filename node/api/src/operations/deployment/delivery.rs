@@ -9,7 +9,7 @@ use kvs_runtime::database::deployments::DeployedPrefix;
 use kvs_storage::records::View;
 use kvs_storage::records::deployments::StoredEntry;
 
-use super::{checked_prefix, describe, edges, find, read, revert};
+use super::{checked_prefix, describe, edges, find, read, revert, withheld};
 use crate::operations::{Context, Error, history};
 
 /// The delivery of a deployment, by default of the current one. `verifies` also compares the keys with the current one.
@@ -25,7 +25,7 @@ pub(crate) async fn status(
     deployed.receipts.insert(context.database().identity().node, own);
     let (of_prefix, current) = (prefix.clone(), deployed.current_id().map(str::to_owned));
     let oldest = context.database().oldest_revision();
-    let (is_visible, asked, list, drift) = read(context, move |view| {
+    let (is_visible, asked, list, drift, hides_keys) = read(context, move |view| {
         let is_visible = view.may_read_metadata(&of_prefix)?;
         let list = if is_visible { view.deployments(&of_prefix)? } else { Vec::new() };
         let current = list.iter().find(|stored| Some(&stored.entry.id) == current.as_ref());
@@ -34,7 +34,8 @@ pub(crate) async fn status(
             .filter(|_| verifies)
             .map(|current| drift(view, &of_prefix, current, oldest))
             .transpose()?;
-        Ok((is_visible, asked, list, drift))
+        let hides_keys = drift.is_some().then(|| view.hides_unmarked(&of_prefix)).transpose()?;
+        Ok((is_visible, asked, list, drift, hides_keys))
     })
     .await?;
     if !is_visible {
@@ -49,11 +50,19 @@ pub(crate) async fn status(
     }
     let listing = || edges::deliveries(&context.node, &prefix, &deployed, &list, &sufficient);
     let edges = is_visible.then(listing).unwrap_or_default();
+    let withheld = match asked.as_ref().filter(|_| verifies && is_visible) {
+        Some(asked) => {
+            withheld::of_deployment(context, prefix.clone(), asked.entry.id.clone()).await?
+        }
+        None => Vec::new(),
+    };
     Ok(Delivery {
         deployment: asked.map(|asked| describe(context, &prefix, asked)),
         current: deployed.current_id().map(str::to_owned),
         drifted: drift.as_ref().map(Option::is_some),
         drifted_keys: drift.flatten().unwrap_or_default(),
+        hides_keys,
+        withheld,
         nodes,
         edges,
         now: context.database().now().0,
@@ -85,6 +94,7 @@ fn limits(context: &Context) -> DeploymentLimits {
         value_size: limits.value_size.as_len(),
         json_depth: limits.json_depth,
         batch_items: limits.batch_items,
+        batch_size: limits.batch_size.as_len(),
         history: history::check_enabled(context).is_ok(),
     }
 }
