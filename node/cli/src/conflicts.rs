@@ -6,6 +6,8 @@ use kvs_client::PageOptions;
 use kvs_client::full::{Conflict, ConflictVersion};
 use kvs_system::config::Environment;
 
+use crate::deploy::ShowSecrets;
+use crate::difference::{Reveal, preview};
 use crate::output::Table;
 use crate::remote::Remote;
 use crate::{CommandResult, format, output};
@@ -24,6 +26,9 @@ pub struct Conflicts {
     /// Key that the conflicts are at or below [default: the root]
     #[arg(default_value = "", hide_default_value = true)]
     prefix: String,
+
+    #[command(flatten)]
+    secrets: ShowSecrets,
 
     #[command(flatten)]
     remote: Remote,
@@ -52,8 +57,8 @@ impl Conflicts {
                 format::utc(lost.timestamp),
                 format::short_id(lost.uuid),
                 format::key(&key).to_string(),
-                excerpt(&lost),
-                excerpt(&winner),
+                excerpt(&key, &lost, self.secrets.reveal()),
+                excerpt(&key, &winner, self.secrets.reveal()),
                 format::author(lost.author_name.as_deref(), lost.author),
                 format::author(winner.author_name.as_deref(), winner.author),
             ]);
@@ -62,9 +67,9 @@ impl Conflicts {
     }
 }
 
-fn excerpt(version: &ConflictVersion) -> String {
+fn excerpt(key: &str, version: &ConflictVersion, reveal: Reveal) -> String {
     match (version.value(), version.op) {
-        (Some(value), _) => format::excerpt(&value),
+        (Some(value), _) => preview(key, &value, reveal),
         (None, Some(_)) => "(deleted)".to_owned(),
         (None, None) => "(no longer kept)".to_owned(),
     }

@@ -53,7 +53,7 @@ use kvs_client::Client;
 use kvs_system::config::Environment;
 
 pub(crate) use self::access::{CONCURRENCY, by_mode};
-pub(crate) use self::changes::{KeyChange, RevealOptions};
+pub(crate) use self::changes::{KeyChange, RevealOptions, ShowSecrets};
 use self::check::CheckOptions;
 pub(crate) use self::delivery::WaitOptions;
 use self::git::Git;

@@ -11,7 +11,7 @@ use serde::Serialize;
 use similar::TextDiff;
 
 use crate::deploy::{self, KeyChange, RevealOptions};
-use crate::difference::{MAX_ALIGNMENT, Reveal, is_same};
+use crate::difference::{MAX_ALIGNMENT, Reveal, has_secret, is_same};
 use crate::history::version_or_previous;
 use crate::id_prefix::IdPrefix;
 use crate::past::{self, Time};
@@ -23,8 +23,8 @@ use crate::{CommandResult, Failure, format, hidden, output};
 /// By default, shows what the last write changed. JSON is compared with one member a line. Prints nothing if the
 /// values are equal.
 ///
-/// Two prefixes are compared by key and by field. Values whose names or modes suggest secrets are hidden then. The other
-/// forms print values as `kvs get` does, unless you pass --no-values.
+/// Two prefixes are compared by key and by field. So are values whose names or modes suggest secrets, which are hidden,
+/// except if single keys are compared into a pipe or with --json.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -76,8 +76,9 @@ impl Diff {
         }
         let (before, after) = if let Some(other) = &self.other {
             let (first, second) = (read(&client, key).await?, read(&client, other).await?);
-            if self.hides_values() {
-                return self.print_fields(other, [Some(&first), Some(&second)]);
+            let sides = [Some(&first), Some(&second)];
+            if let Some(reveal) = self.masking(&client, &[key, other], sides).await {
+                return self.print_fields(other, sides, reveal);
             }
             (DiffSide::new(key, &first)?, DiffSide::new(other, &second)?)
         } else {
@@ -85,8 +86,9 @@ impl Diff {
             let version =
                 version_or_previous(self.revision.as_ref(), &client, &self.remote, key).await?;
             let old = client.get_revision(key, version).await?;
-            if self.hides_values() {
-                return self.print_fields(key, [Some(&old), Some(&current)]);
+            let sides = [Some(&old), Some(&current)];
+            if let Some(reveal) = self.masking(&client, &[key], sides).await {
+                return self.print_fields(key, sides, reveal);
             }
             (DiffSide::version(key, &old)?, DiffSide::version(key, &current)?)
         };
@@ -96,15 +98,39 @@ impl Diff {
         print_diff(&before, &after)
     }
 
-    fn hides_values(&self) -> bool {
-        self.reveal.reveal() == Reveal::Nothing
+    /// What may be shown of two values, unless that is everything.
+    async fn masking(
+        &self,
+        client: &Client,
+        keys: &[&str],
+        sides: [Option<&Stored>; 2],
+    ) -> Option<Reveal> {
+        let mut reveal = self.reveal.reveal();
+        // Scripts rely on the whole values in these forms.
+        if self.remote.json || self.at.is_none() && !output::is_terminal() {
+            return (reveal == Reveal::Nothing).then_some(reveal);
+        }
+        for key in keys {
+            reveal = deploy::by_mode(client, key, reveal.within(key)).await;
+        }
+        let hides = match reveal {
+            Reveal::All => false,
+            Reveal::ExceptSecrets => sides.iter().flatten().any(|side| has_secret("", &side.value)),
+            Reveal::Nothing => true,
+        };
+        hides.then_some(reveal)
     }
 
-    /// Prints which fields differ, without their values.
-    fn print_fields(&self, key: &str, sides: [Option<&Stored>; 2]) -> CommandResult {
+    /// Prints which fields differ.
+    fn print_fields(
+        &self,
+        key: &str,
+        sides: [Option<&Stored>; 2],
+        reveal: Reveal,
+    ) -> CommandResult {
         match sides.map(|side| side.map(|stored| &stored.value)) {
             [Some(one), Some(other)] if self.at.is_none() && is_same(one, other) => Ok(()),
-            values => KeyChange::new("", key, values, Reveal::Nothing).print(self.remote.json),
+            values => KeyChange::new("", key, values, reveal).print(self.remote.json),
         }
     }
 
@@ -163,8 +189,9 @@ impl Diff {
             stored => stored.map(Some),
         };
         let (before, after) = (read(&client.at(at)).await?, read(client).await?);
-        if self.hides_values() {
-            return self.print_fields(key, [before.as_ref(), after.as_ref()]);
+        let sides = [before.as_ref(), after.as_ref()];
+        if let Some(reveal) = self.masking(client, &[key], sides).await {
+            return self.print_fields(key, sides, reveal);
         }
         if self.remote.json {
             return output::json(&Difference { key, before, after });

@@ -23,6 +23,7 @@ use similar::algorithms::{Capture, Replace, diff_slices_deadline};
 
 use self::fields::Node;
 pub use self::search::{Match, Needle};
+use self::secrets::is_suspect;
 pub use self::secrets::{Reveal, looks_secret};
 use crate::format::{excerpt, readable};
 
@@ -136,13 +137,31 @@ pub fn between(key: &str, old: &Value, new: &Value, reveal: Reveal) -> Differenc
     comparison.difference
 }
 
+/// Whether previews hide any part of a value, including its comments.
+pub fn has_secret(key: &str, value: &Value) -> bool {
+    let reveal = Reveal::ExceptSecrets;
+    let in_value = || {
+        let json = to_json(value, syntax(value), reveal);
+        let is_json = json.is_some() && syntax(value) == Some(Syntax::Json);
+        json.is_some_and(|json| Node::parse(&json).has_secret())
+            || !is_json && hides(&String::from_utf8_lossy(value.as_bytes()), reveal)
+    };
+    is_suspect(key.as_bytes()) && looks_secret(key) || is_suspect(value.as_bytes()) && in_value()
+}
+
+/// The beginning of a value in a list. Unlike in a [`summary`], one without secrets is shown as it was written.
+pub fn preview(key: &str, value: &Value, reveal: Reveal) -> String {
+    let is_open = reveal == Reveal::ExceptSecrets && !has_secret(key, value);
+    summary(key, value, if is_open { Reveal::All } else { reveal })
+}
+
 /// The beginning of a value that is added or deleted as a whole.
 pub fn summary(key: &str, value: &Value, reveal: Reveal) -> String {
     let reveal = reveal.within(key);
     if reveal != Reveal::ExceptSecrets {
         return if reveal == Reveal::All { excerpt(value) } else { HIDDEN.to_owned() };
     }
-    if let Some(json) = to_json(value, syntax(value)) {
+    if let Some(json) = to_json(value, syntax(value), reveal) {
         return excerpts::start(&Node::parse(&json).show(reveal));
     }
     if hides(text(value).unwrap_or_default(), reveal) { HIDDEN.to_owned() } else { excerpt(value) }
@@ -161,6 +180,7 @@ pub fn whole(key: &str, value: &Value, reveal: Reveal) -> Shown {
     let json = to_json(
         value,
         syntax(value).filter(|syntax| *syntax == Syntax::Json || reveal != Reveal::All),
+        reveal,
     );
     let masked = json.map(|json| Node::parse(&json).show_with(reveal, &quoted(HIDDEN)));
     match (masked.and_then(|json| RawValue::from_string(json).ok()), text(value)) {
@@ -192,8 +212,20 @@ fn text(value: &Value) -> Option<&str> {
     if value.as_bytes().is_empty() { Some("") } else { readable(value.as_bytes()) }
 }
 
-fn to_json(value: &Value, syntax: Option<Syntax>) -> Option<Box<RawValue>> {
-    syntax?.to_json(str::from_utf8(value.as_bytes()).ok()?, MAX_EXPANSION).ok()
+/// YAML with several documents is treated as text, unless that would hide all its lines.
+fn to_json(value: &Value, syntax: Option<Syntax>, reveal: Reveal) -> Option<Box<RawValue>> {
+    let (syntax, text) = (syntax?, str::from_utf8(value.as_bytes()).ok()?);
+    let is_hidden = || reveal == Reveal::ExceptSecrets && hides(text, reveal);
+    syntax.to_json(text, MAX_EXPANSION).ok().or_else(|| is_hidden().then(|| documents(value))?)
+}
+
+/// An array with the documents of YAML.
+fn documents(value: &Value) -> Option<Box<RawValue>> {
+    Syntax::yaml_documents(
+        text(value).filter(|_| syntax(value) == Some(Syntax::Yaml))?,
+        MAX_EXPANSION,
+    )
+    .ok()
 }
 
 struct Comparison {
@@ -208,12 +240,18 @@ impl Comparison {
     fn values(&mut self, old: &Value, new: &Value, reveal: Reveal) {
         let before = self.difference.changes.len();
         // Earlier releases stored YAML and TOML as plain text.
-        let json = |value, other| to_json(value, syntax(value).or_else(|| syntax(other)));
-        let otherwise = if let (Some(old), Some(new)) = (json(old, new), json(new, old)) {
+        let json =
+            |value, other| to_json(value, syntax(value).or_else(|| syntax(other)), Reveal::All);
+        let is_hidden =
+            || reveal == Reveal::ExceptSecrets && (has_secret("", old) || has_secret("", new));
+        let parsed = json(old, new)
+            .zip(json(new, old))
+            .or_else(|| is_hidden().then(|| documents(old).zip(documents(new)))?);
+        let otherwise = if let Some((old, new)) = parsed {
             self.nodes("", Some(&Node::parse(&old)), Some(&Node::parse(&new)), reveal);
             Change::Formatting
         } else if let (Some(old), Some(new)) = (text(old), text(new)) {
-            self.lines(old, new, reveal);
+            self.lines(old, new, if is_hidden() { Reveal::Nothing } else { reveal });
             Change::LineEndings
         } else {
             Change::Bytes { old_size: old.as_bytes().len(), new_size: new.as_bytes().len() }

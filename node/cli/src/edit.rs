@@ -11,6 +11,7 @@ use kvs_system::text::escaped;
 use serde_json::value::RawValue;
 use tempfile::TempPath;
 
+use crate::difference::{Reveal, preview};
 use crate::format::{self, ttl_until};
 use crate::remote::Remote;
 use crate::{CommandResult, Failure, output, put, terminal};
@@ -57,7 +58,11 @@ impl Edit {
                 Err(error) => format!("the text is not JSON: {error}"),
                 Ok(value) => match self.write(&client, stored.as_ref(), value.clone()).await {
                     Ok(written) => {
-                        let summary = format_args!("{} = {}", self.key, format::excerpt(&value));
+                        let summary = format_args!(
+                            "{} = {}",
+                            self.key,
+                            preview(&self.key, &value, Reveal::ExceptSecrets)
+                        );
                         return put::print_written(&written, &self.remote, summary);
                     }
                     Err(error) if error.code() == Some(ErrorCode::SchemaViolated) => {

@@ -20,11 +20,12 @@ use serde::Serialize;
 use uuid::Uuid;
 
 use self::folder::Folder;
+use crate::difference::has_secret;
 use crate::failure::FAILED;
 use crate::format::{self, counted};
 use crate::past::{self, Time};
 use crate::remote::Remote;
-use crate::{CommandResult, Failure, output, terminal};
+use crate::{CommandResult, Failure, exposure, output, terminal};
 
 /// Export a key and all keys below it.
 ///
@@ -114,6 +115,7 @@ impl Export {
             _ => client.subtree_all(&self.prefix, options),
         };
         let (mut left_out, mut reduced) = (0, 0_u64);
+        let mut open_path = self.output.as_deref().filter(|path| exposure::is_open(path));
         while let Some(item) = items.try_next().await? {
             let item = match self.format {
                 Format::Kvs => TreeItem { value: on_one_line(item.value), ..item },
@@ -127,6 +129,15 @@ impl Export {
                 left_out += 1;
             } else {
                 progress.inc(1);
+                if let Some(path) = open_path.take_if(|_| has_secret(&item.key, &item.value)) {
+                    progress.suspend(|| {
+                        exposure::warn(
+                            path,
+                            &item.key,
+                            "run `chmod go=` on it, and `umask 077` before an export",
+                        );
+                    });
+                }
                 reduced += u64::from(!self.format.keeps_attributes_of(&item));
             }
         }

@@ -80,7 +80,8 @@ pub fn names(names: &[String]) -> String {
     if names.is_empty() { "-".to_owned() } else { names.join(" ") }
 }
 
-/// The beginning of a value: JSON and text as they are, other bytes by size and type.
+/// The beginning of a value: JSON and text as they are, other bytes by size and type. It hides nothing, unlike
+/// [`crate::difference::preview`].
 pub(crate) fn excerpt(value: &Value) -> String {
     match value {
         Value::Json(json) => shortened(&kvs_types::json::compact(json.get())),

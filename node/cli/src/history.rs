@@ -10,6 +10,7 @@ use kvs_system::config::Environment;
 use serde::Serialize;
 use uuid::Uuid;
 
+use crate::difference::{Reveal, preview};
 use crate::id_prefix::IdPrefix;
 use crate::output::Table;
 use crate::remote::Remote;
@@ -36,8 +37,8 @@ pub struct History {
     #[arg(long, value_name = "NUMBER", default_value_t = 50, requires = "recursive", value_parser = clap::value_parser!(u32).range(1..=1_000))]
     limit: u32,
 
-    /// Also show the value of each version
-    #[arg(long)]
+    /// Also show the value of each version, including secrets
+    #[arg(long, visible_alias = "show-secrets")]
     values: bool,
 
     #[command(flatten)]
@@ -94,7 +95,7 @@ impl History {
         }
         match (self.remote.json, on_terminal) {
             (true, _) => entries.iter().try_for_each(output::json),
-            (false, true) => print_on_terminal(entries),
+            (false, true) => print_on_terminal(&self.key, entries, Reveal::all_if(self.values)),
             (false, false) => print_all_columns(entries, self.values),
         }
     }
@@ -118,10 +119,12 @@ const fn operation(op: RevisionOp) -> &'static str {
     }
 }
 
-fn print_on_terminal(entries: Vec<Entry>) -> CommandResult {
+fn print_on_terminal(key: &str, entries: Vec<Entry>, reveal: Reveal) -> CommandResult {
     let mut table = Table::new(["VERSION", "WRITTEN", "", "BY", "VALUE"]);
     for Entry { revision, value } in entries {
-        let value = value.as_ref().map_or_else(|| "(deleted)".to_owned(), format::excerpt);
+        let value = value
+            .as_ref()
+            .map_or_else(|| "(deleted)".to_owned(), |value| preview(key, value, reveal));
         let note = match revision.superseded {
             None | Some(Superseded::Older) => String::new(),
             Some(conflict) => format!("  (replaced {})", superseded_by(conflict)),

@@ -88,6 +88,10 @@ pub struct Import {
     #[arg(long, requires = "dry_run")]
     no_values: bool,
 
+    /// Also print values whose names look like secrets
+    #[arg(long, requires = "dry_run", conflicts_with = "no_values")]
+    show_secrets: bool,
+
     /// Also overwrite what others have changed since an interrupted import began, or after the writes of a rescue file
     #[arg(long)]
     overwrite: bool,
@@ -195,6 +199,7 @@ impl Import {
             options,
             dry_run,
             no_values,
+            show_secrets,
             overwrite,
             if_absent,
             all_errors,
@@ -215,7 +220,7 @@ impl Import {
             if_absent,
             is_rescue_file,
             prints_changes: dry_run && !remote.json,
-            reveal: if no_values { Reveal::Nothing } else { Reveal::All },
+            reveal: if no_values { Reveal::Nothing } else { Reveal::all_if(show_secrets) },
         };
         let journal = Journal::open(environment.home.as_deref(), &identity, !dry_run)?;
         let mut sender = Sender::new(client, journal, mode, progress.clone());

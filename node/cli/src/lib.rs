@@ -5,6 +5,7 @@
 mod acks;
 mod blocking;
 pub mod difference;
+mod exposure;
 pub mod failure;
 pub mod format;
 mod hidden;

@@ -5,9 +5,11 @@ use std::collections::VecDeque;
 use clap::Args;
 use futures_util::TryStreamExt as _;
 use futures_util::future::{BoxFuture, FutureExt as _};
-use kvs_client::{Client, ClientError, ListItem, ListOptions, TreeOptions, Value};
+use kvs_client::{Client, ClientError, ListItem, ListOptions, TreeOptions};
 use kvs_system::config::Environment;
 
+use crate::deploy::ShowSecrets;
+use crate::difference::preview;
 use crate::output::Table;
 use crate::past::{self, Time};
 use crate::remote::Remote;
@@ -40,7 +42,7 @@ pub struct Ls {
 
 /// Show a key and all keys below it, with their values.
 ///
-/// With --json, prints one line for each key, with its value, uuid and timestamp.
+/// Secrets are hidden. With --json, prints one line for each key, with its whole value, uuid and timestamp.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -58,6 +60,9 @@ pub struct Tree {
     /// Show the keys as of this time, such as '10m ago' or 2026-01-31T12:00:00Z
     #[arg(long, value_name = "TIME")]
     at: Option<Time>,
+
+    #[command(flatten)]
+    secrets: ShowSecrets,
 
     #[command(flatten)]
     remote: Remote,
@@ -138,7 +143,11 @@ impl Tree {
                 printer.print(&folder, true, None)?;
             }
             let is_folder = folders.pop_front_if(|folder| *folder == item.key).is_some();
-            printer.print(&item.key, is_folder, Some(&item.value))?;
+            printer.print(
+                &item.key,
+                is_folder,
+                Some(&preview(&item.key, &item.value, self.secrets.reveal())),
+            )?;
         }
         folders.iter().try_for_each(|folder| printer.print(folder, true, None))?;
         if printer.last.is_empty() && output::is_terminal() {
@@ -182,7 +191,7 @@ struct TreePrinter {
 }
 
 impl TreePrinter {
-    fn print(&mut self, key: &str, is_folder: bool, value: Option<&Value>) -> CommandResult {
+    fn print(&mut self, key: &str, is_folder: bool, value: Option<&str>) -> CommandResult {
         let segments: Vec<String> = key.split('/').map(str::to_owned).collect();
         let pairs = self.last.iter().zip(&segments);
         let shared = pairs.take_while(|(left, right)| left == right).count();
@@ -191,7 +200,7 @@ impl TreePrinter {
             let (indent, name) = ("  ".repeat(depth), format::key(segment));
             let slash = if is_folder && depth == last { "/" } else { "" };
             let value = value.filter(|_| depth == last);
-            let value = value.map(|value| format!("  {}", format::excerpt(value)));
+            let value = value.map(|value| format!("  {value}"));
             output::line(format_args!("{indent}{name}{slash}{}", value.unwrap_or_default()))?;
         }
         self.last = segments;

@@ -10,6 +10,7 @@ use kvs_system::text::{self, escaped};
 use serde_json::value::RawValue;
 
 use crate::acks::AckOptions;
+use crate::difference::{Reveal, preview};
 use crate::format::{self, shell_word};
 use crate::id_prefix::IdPrefix;
 use crate::remote::Remote;
@@ -78,7 +79,7 @@ impl Put {
             (None, true) => Condition::Absent,
             (None, false) => Condition::Always,
         };
-        let excerpt = format::excerpt(&value);
+        let excerpt = preview(&self.key, &value, Reveal::ExceptSecrets);
         let options = PutOptions { ttl: self.ttl, condition };
         let written = client.put_with(&self.key, value, &options).await?;
         print_written(&written, &self.remote, format_args!("{} = {excerpt}", self.key))

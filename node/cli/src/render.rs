@@ -56,7 +56,14 @@ pub struct Render {
 }
 
 /// The result of each template.
-type Texts = Vec<Result<String, RenderError>>;
+type Texts = Vec<Result<Text, RenderError>>;
+
+#[derive(Debug, PartialEq, Eq)]
+struct Text {
+    content: String,
+    /// A key with a secret that was read for it.
+    secret: Option<String>,
+}
 
 impl Render {
     pub async fn run(self, environment: &Environment) -> CommandResult {
@@ -131,7 +138,7 @@ fn render(
             rendering.text = Err(RenderError::Missing(missing));
         }
         reads.merge(rendering.reads);
-        texts.push(rendering.text);
+        texts.push(rendering.text.map(|content| Text { content, secret: rendering.secret }));
     }
     let is_complete = !texts.iter().any(|text| matches!(text, Err(RenderError::Unread)));
     (is_complete.then_some(texts), reads)

@@ -7,6 +7,7 @@ use kvs_client::{
 use kvs_system::config::Environment;
 use serde::Serialize;
 
+use crate::difference::{Reveal, preview};
 use crate::follow::{Purpose, Subscription};
 use crate::remote::Remote;
 use crate::{CommandResult, Failure, format, output};
@@ -33,8 +34,8 @@ pub struct Watch {
     #[arg(long, value_name = "CURSOR")]
     after: Option<String>,
 
-    /// Also show new values
-    #[arg(long)]
+    /// Also show new values, including secrets
+    #[arg(long, visible_alias = "show-secrets")]
     values: bool,
 
     /// Print a line `reset` if changes may be missing. All keys follow it, also those that are now in an older state
@@ -107,7 +108,9 @@ impl Watch {
         if self.remote.json {
             return output::json(&ChangeWithValue { change, order, value });
         }
-        let value = value.map(|value| format!("  {}", format::excerpt(&value))).unwrap_or_default();
+        let value = value
+            .map(|value| format!("  {}", preview(key, &value, Reveal::all_if(self.values))))
+            .unwrap_or_default();
         let (time, version, key) = (format::utc(*timestamp), format::id(*uuid), format::key(key));
         output::line(format_args!("{time}  {op:8}  {version}  {key}{value}"))
     }

@@ -23,6 +23,7 @@ mod memory;
 mod merge;
 mod nearby;
 mod offline;
+mod previews;
 mod programs;
 mod released;
 mod routes;

@@ -36,6 +36,21 @@ impl RevealOptions {
     }
 }
 
+/// The option of a command that lists values.
+#[derive(Clone, Copy, Debug, Args)]
+#[command(about = None, long_about = None)]
+pub(crate) struct ShowSecrets {
+    /// Also show values whose names look like secrets
+    #[arg(long)]
+    show_secrets: bool,
+}
+
+impl ShowSecrets {
+    pub(crate) const fn reveal(self) -> Reveal {
+        Reveal::all_if(self.show_secrets)
+    }
+}
+
 #[derive(Debug, Serialize)]
 #[serde(tag = "event", rename = "key")]
 pub(crate) struct KeyChange<'a> {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kvs_formats::import::{members, quoted};
 use serde_json::value::RawValue;
 
-use super::secrets::is_secret_option;
+use super::secrets::{is_secret_option, looks_secret};
 use super::{Change, Comparison, HIDDEN, Reveal, excerpts};
 
 /// What is nested deeper is compared as text. Each level is parsed again, so this also bounds the time.
@@ -85,6 +85,17 @@ impl<'a> Node<'a> {
             Self::Leaf(json) => reveal.in_line(json),
             _ => reveal,
         }
+    }
+
+    pub(super) fn has_secret(&self) -> bool {
+        self.reveal(Reveal::ExceptSecrets) == Reveal::Nothing
+            || match self {
+                Self::Object(members) => {
+                    members.iter().any(|(name, node)| looks_secret(name) || node.has_secret())
+                }
+                Self::Array(items) => items.iter().any(Self::has_secret),
+                Self::Leaf(_) => false,
+            }
     }
 
     fn is_secret_option(&self) -> bool {

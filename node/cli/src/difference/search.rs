@@ -34,7 +34,7 @@ impl Needle {
         if self.find(&text).is_none() && !text.contains('\\') {
             return found;
         }
-        let json = to_json(value, syntax(value));
+        let json = to_json(value, syntax(value), reveal);
         let document = json.as_deref().map(Node::parse);
         if let Some(document) = &document {
             self.in_fields("", document, reveal, &mut found);

@@ -1,6 +1,9 @@
-//! Decides which values are shown. Names are only a hint: use [`Reveal::Nothing`] for output that strangers can read.
+//! Decides which values are shown. The manual promises that for keys with the segment `secrets`. The other rules are guesses,
+//! which should not grow, but keep the passwords of existing repositories out of logs.
+//!
+//! The console has the same rules in `secrets.ts`. Both are tested against `node/tests/secret-examples.json`.
 
-/// These count anywhere in a name, as in `PGPASSWORD`. The console has the same lists in `secrets.ts`.
+/// These count anywhere in a name, as in `PGPASSWORD`.
 const PARTS: &str =
     "password passwd passphrase secret credential apikey privatekey accesskey connectionstring";
 /// These count only as whole words, so that `bypass` and `tokenizer` do not.
@@ -18,6 +21,10 @@ pub enum Reveal {
 }
 
 impl Reveal {
+    pub(crate) const fn all_if(is_asked: bool) -> Self {
+        if is_asked { Self::All } else { Self::ExceptSecrets }
+    }
+
     /// What is shown of a key or field with this name, and of all below it.
     pub(crate) fn within(self, name: &str) -> Self {
         if self == Self::ExceptSecrets && looks_secret(name) { Self::Nothing } else { self }
@@ -36,9 +43,24 @@ impl Reveal {
             || hosts.any(|host| host.split_once('@').is_some_and(|(user, _)| user.contains(':')))
             || line.contains("PRIVATE KEY-----")
             || line.contains("kind: Secret")
+            || has_secret_heading(line)
             || has_secret_without_sign(line);
         if has_secret { Self::Nothing } else { self }
     }
+}
+
+/// Whether a line makes other lines secret: a section such as `[secrets]`, or a name or kind within quotation marks.
+fn has_secret_heading(line: &str) -> bool {
+    let parts = line.split("\\n").map(|part| part.trim_start_matches([' ', '\t', '"']));
+    let mut sections = parts.filter_map(|part| part.strip_prefix('[')?.split_once(']'));
+    let words = line
+        .split(|c: char| !c.is_ascii_alphanumeric() && !"_.-".contains(c))
+        .filter(|word| !word.is_empty());
+    sections.any(|(name, _)| looks_secret(name))
+        || words.clone().zip(words.skip(1)).any(|pair| match pair {
+            ("name", name) => looks_secret(name),
+            pair => pair == ("kind", "Secret"),
+        })
 }
 
 /// Whether a line has `<password>…`, `--password …`, or a directive such as `password …` or that of Redis.
@@ -67,6 +89,17 @@ pub fn looks_secret(name: &str) -> bool {
             || words.iter().any(|word| is_in(WORDS, word) || word.ends_with("token"))
             || matches!(&words[..], [.., kind, last] if last == "key" && !is_in(OPEN_KEYS, kind))
     })
+}
+
+/// Whether any rule can apply to a text. This is much faster than the rules, which matters for an export of all keys.
+pub(super) fn is_suspect(text: &[u8]) -> bool {
+    let letters: String = text
+        .iter()
+        .filter(|byte| byte.is_ascii_alphabetic())
+        .map(|byte| char::from(byte.to_ascii_lowercase()))
+        .collect();
+    let mut parts = PARTS.split(' ').chain(WORDS.split(' ')).chain(["key", "token"]);
+    text.contains(&b'@') || text.contains(&b'\\') || parts.any(|part| letters.contains(part))
 }
 
 /// The words of a name in any common style, in lower case.

@@ -336,7 +336,7 @@ fn describe(record: &Record, current: &BatchResult, reveal: Reveal) -> Vec<Strin
             lines.extend(new.map(|new| format!("flags {old} -> {new}")));
             lines
         }
-        _ => vec![format!("new, {}", difference::summary(key, value, reveal))],
+        _ => vec![format!("new, {}", difference::preview(key, value, reveal))],
     };
     lines.iter().map(|line| format!("{}: {line}", escaped(key))).collect()
 }

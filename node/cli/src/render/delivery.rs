@@ -1,7 +1,7 @@
 //! Puts rendered texts into effect: checks them, writes their files and reloads the program. A change is pending, and is
 //! tried again, until all of that has succeeded.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -13,12 +13,12 @@ use rustix::process::Signal;
 use tokio::sync::watch::Receiver;
 use tokio::time::sleep;
 
-use super::Texts;
 use super::candidate::{self, Candidate};
 use super::output::resolve;
 use super::runner::{Patience, Runner, fixed_limit};
+use super::{Text, Texts};
 use crate::process::Script;
-use crate::{CommandResult, Failure, output as out};
+use crate::{CommandResult, Failure, exposure, output as out};
 
 /// The pause before the first retry. It doubles with each further one.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
@@ -62,6 +62,8 @@ pub(super) struct Delivery<'a> {
     files: Arc<[Option<PathBuf>]>,
     /// What was printed last for each template.
     printed: Vec<Option<String>>,
+    /// The files that were reported as readable secrets.
+    exposed: BTreeSet<PathBuf>,
     check: Option<Script>,
     exec: Option<Script>,
     runner: Runner,
@@ -104,6 +106,7 @@ impl<'a> Delivery<'a> {
         Ok(Self {
             options,
             printed: vec![None; files.len()],
+            exposed: BTreeSet::new(),
             check: script("--check", options.check.as_deref()).transpose()?,
             exec: script("--exec", options.exec.as_deref()).transpose()?,
             runner: Runner::new()?,
@@ -167,6 +170,7 @@ impl<'a> Delivery<'a> {
         } else {
             self.write_each(texts, &mut setbacks)?;
         }
+        self.report_exposed(texts);
         let newer_change = async {
             // The sender outlives this wait.
             let _ = later.wait_for(|later| **later != *texts).await;
@@ -177,15 +181,27 @@ impl<'a> Delivery<'a> {
         Ok(setbacks)
     }
 
+    /// A user who has given a mode has decided who may read.
+    fn report_exposed(&mut self, texts: &Texts) {
+        for (file, text) in self.files.iter().zip(texts).filter(|_| self.options.mode.is_none()) {
+            if let (Some(file), Ok(Text { secret: Some(key), .. })) = (file, text)
+                && exposure::is_open(file)
+                && self.exposed.insert(file.clone())
+            {
+                exposure::warn(file, key, "add --mode 600, or another mode");
+            }
+        }
+    }
+
     /// Writes the files that have changed, whatever happens to the others.
     fn write_each(&mut self, texts: &Texts, setbacks: &mut Setbacks) -> CommandResult {
         let files = self.files.clone();
         for (index, (file, text)) in files.iter().zip(texts).enumerate() {
             match (file, text) {
                 (_, Err(error)) => out::notice(format_args!("{error}; the old file stays")),
-                (None, Ok(text)) => self.print(index, text)?,
+                (None, Ok(text)) => self.print(index, &text.content)?,
                 (Some(file), Ok(text)) => {
-                    if let Err(failure) = self.write(file, text) {
+                    if let Err(failure) = self.write(file, &text.content) {
                         setbacks.push(self.failed_write(failure)?);
                     }
                 }
@@ -212,7 +228,8 @@ impl<'a> Delivery<'a> {
         }
         let (files, mode) = (self.files.clone(), self.options.mode);
         let contents = files.iter().flatten().zip(texts.iter().flatten());
-        let candidates = contents.map(|(file, text)| Candidate::new(file, text, mode, true));
+        let candidates =
+            contents.map(|(file, text)| Candidate::new(file, &text.content, mode, true));
         let written = match candidates.collect::<Result<Vec<_>, _>>() {
             Ok(candidates) => {
                 if let Err(failure) = self.check(check, &candidates).await {

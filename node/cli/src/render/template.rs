@@ -32,6 +32,8 @@ pub(super) struct Rendering {
     pub(super) text: Result<String, RenderError>,
     /// What the template read.
     pub(super) reads: Selection,
+    /// The first of those keys that has a secret.
+    pub(super) secret: Option<String>,
 }
 
 #[derive(Debug, PartialEq, Eq, Error)]
@@ -100,12 +102,18 @@ impl Template {
         let (text, reads) = self.render_as(snapshot, &digits, UndefinedBehavior::Strict);
         if reads.is_complete {
             let text = text.map_err(|error| self.explain(&error, &reads.missing));
-            return (Rendering { text, reads: reads.selection }, reads.numbers);
+            return (
+                Rendering { text, reads: reads.selection, secret: reads.secret },
+                reads.numbers,
+            );
         }
         // Goes on after the first unread key, to find all of them at once.
         let (_, mut all) = self.render_as(snapshot, &digits, UndefinedBehavior::Chainable);
         all.selection.merge(reads.selection);
-        (Rendering { text: Err(RenderError::Unread), reads: all.selection }, reads.numbers)
+        (
+            Rendering { text: Err(RenderError::Unread), reads: all.selection, secret: None },
+            reads.numbers,
+        )
     }
 
     fn render_as(

@@ -11,6 +11,7 @@ use minijinja::{Environment, Error};
 
 use super::json::Digits;
 use super::language::invalid;
+use crate::difference::has_secret;
 use crate::follow::{Selection, Snapshot};
 
 /// The member of a tree that has the value of a key with others below it. No segment can have this name.
@@ -28,12 +29,14 @@ pub(super) struct Reads {
     pub(super) missing: BTreeSet<String>,
     /// The numbers that are not in their shortest form.
     pub(super) numbers: BTreeSet<String>,
+    /// The first key with a secret.
+    pub(super) secret: Option<String>,
 }
 
 impl Default for Reads {
     fn default() -> Self {
         let (selection, missing, numbers) = Default::default();
-        Self { selection, is_complete: true, missing, numbers }
+        Self { selection, is_complete: true, missing, numbers, secret: None }
     }
 }
 
@@ -126,6 +129,9 @@ impl Reader {
 
     /// JSON as its value, text as a string, and other bytes as they are.
     fn value(&self, key: &str, value: &StoredValue, reads: &mut Reads) -> Result<Value, Error> {
+        if reads.secret.is_none() && has_secret(key, value) {
+            reads.secret = Some(key.to_owned());
+        }
         match value {
             StoredValue::Json(json) => self
                 .digits

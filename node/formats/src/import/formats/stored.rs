@@ -61,6 +61,13 @@ impl Syntax {
         }
     }
 
+    /// Converts YAML with any number of documents to an array of them.
+    pub fn yaml_documents(text: &str, max_expansion: usize) -> Result<Box<RawValue>, String> {
+        let documents = yaml::read(text, yaml::Rules::Document, Some(max_expansion))?;
+        let documents: Vec<_> = documents.iter().map(|(_, json)| json).collect();
+        serde_json::value::to_raw_value(&documents).map_err(|error| error.to_string())
+    }
+
     /// Unlike [`Self::to_json`], this accepts YAML with tags and with any number of documents.
     fn check(self, text: &str, max_expansion: Option<usize>) -> Result<(), String> {
         match self {
