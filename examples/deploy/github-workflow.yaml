@@ -43,7 +43,7 @@ jobs:
           curl -fsS -H "Authorization: Bearer $ACTIONS_ID_TOKEN_REQUEST_TOKEN" \
             "$ACTIONS_ID_TOKEN_REQUEST_URL&audience=kvs" | jq -er .value >"$RUNNER_TEMP/identity"
       - name: Plan
-        run: kvs plan config --markdown --token-file "$RUNNER_TEMP/identity" | tee -a "$GITHUB_STEP_SUMMARY"
+        run: kvs plan config --skip-secrets --markdown --token-file "$RUNNER_TEMP/identity" | tee -a "$GITHUB_STEP_SUMMARY"
 
   apply:
     if: github.event_name == 'push'
@@ -59,6 +59,7 @@ jobs:
       - *install
       - *sign-in
       - name: Apply
+        # For encrypted files, install sops, and set SOPS_AGE_KEY from a secret of the environment.
         # GitHub's token expires within minutes, so it is exchanged for one that outlasts the checks.
         # With `exec`, the signal of a cancelled job reaches kvs, which then undoes the rollout.
         # kvs reads the subject of the commit from Git, so no text of a commit becomes a part of this script.
