@@ -199,7 +199,7 @@ impl Plan {
         let client = self.common.remote.fixed_client(environment).await?;
         let review = self.common.review(&client, (&target, &origin), None).await?;
         let states = review.read_states().await?;
-        let plans = review.plans(&states);
+        let plans = review.plans(&states).await;
         self.common
             .print(&client, &plans, if self.markdown { Form::Markdown } else { Form::Text })
             .await?;
@@ -220,7 +220,7 @@ impl Apply {
         let client = remote.fixed_client(environment).await?;
         let review = self.common.review(&client, (&target, &origin), Some(message)).await?;
         let states = review.read_states().await?;
-        let plans = &review.plans(&states);
+        let plans = &review.plans(&states).await;
         self.common.print(&client, plans, Form::Text).await?;
         review.approve(plans, check.as_ref().zip(Some(self.wait.timeout.into()))).await?;
         if !plans.iter().all(plan::Plan::is_empty) {

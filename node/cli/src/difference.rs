@@ -144,7 +144,7 @@ pub fn has_secret(key: &str, value: &Value) -> bool {
         let json = to_json(value, syntax(value), reveal);
         let is_json = json.is_some() && syntax(value) == Some(Syntax::Json);
         json.is_some_and(|json| Node::parse(&json).has_secret())
-            || !is_json && hides(&String::from_utf8_lossy(value.as_bytes()), reveal)
+            || !is_json && text(value).is_some_and(|text| hides(text, reveal))
     };
     is_suspect(key.as_bytes()) && looks_secret(key) || is_suspect(value.as_bytes()) && in_value()
 }

@@ -57,7 +57,7 @@ impl<'a> Review<'a> {
         Ok(states)
     }
 
-    pub(super) fn plans(&self, states: &'a [State]) -> Vec<Plan<'a>> {
+    pub(super) async fn plans(&self, states: &'a [State]) -> Vec<Plan<'a>> {
         let stages = self.target.stages.iter().zip(states);
         let mut plans: Vec<_> =
             stages.map(|(stage, state)| Plan::new(stage, self.target.retention, state)).collect();
@@ -74,8 +74,15 @@ impl<'a> Review<'a> {
                     self.remote.to_options_without_token()
                 ));
             }
-            if self.is_for_others(prefix) && !self.caller.may(Right::ReadResources, prefix) {
+            if self.caller.may(Right::ReadResources, prefix) {
+                continue;
+            }
+            if self.is_for_others(prefix) {
                 allow_for_hidden_keys(plan, self.target.skips_secrets);
+            } else if !plan.state.is_open && !plan.is_partial {
+                // A private prefix looks empty to a writer too. Only the refusal of its keys tells it from a new one.
+                plan.is_partial =
+                    !self.of_node(plan).await.is_ok_and(|refusals| refusals.is_empty());
             }
         }
         note_caveat(self.target, &plans);

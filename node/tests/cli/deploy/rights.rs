@@ -197,6 +197,7 @@ fn an_undo_changes_no_schema_that_its_caller_may_not_change() {
 fn the_plan_of_a_reader_shows_new_values_only_while_no_mode_may_hide_them() {
     let shop = Shop::with_accounts();
     let reader = shop.user("reader", "read:shop");
+    let writer = shop.user("writer", OWN_PREFIX);
     shop.write([("vault/pin", "plum7")]);
     shop.admin("chmod cdwr-------- shop/secrets");
     shop.admin("apply config --under shop --yes");
@@ -207,6 +208,7 @@ fn the_plan_of_a_reader_shows_new_values_only_while_no_mode_may_hide_them() {
         let plan = shop.plan(&reader).success();
         prints(&plan, ["may lack deletes"]);
         assert!(!stdout(&plan).contains("plum7"), "{private}");
+        assert!(!stdout(&shop.plan(&writer).code(1)).contains("plum7"), "{private}");
     }
 }
 
