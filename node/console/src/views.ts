@@ -6,3 +6,4 @@ export { EdgesPage } from "./edges/page";
 export { ConflictsPage } from "./keys/conflicts";
 export { Search } from "./scans/search";
 export { Timeline } from "./timeline/timeline";
+export { Usage } from "./usage/usage";

@@ -16,6 +16,7 @@ import { ValueView } from "./value_view";
 
 const Search = lazy((views) => views.Search);
 const Timeline = lazy((views) => views.Timeline);
+const Usage = lazy((views) => views.Usage);
 
 export interface Stored {
   value: Value;
@@ -65,6 +66,7 @@ export function KeyView({ path, tab, onChange }: Props) {
     { id: "keys", title: "Keys below", isShown: true },
     { id: "search", title: "Search", isShown: true },
     { id: "timeline", title: "Timeline", isShown: true },
+    { id: "usage", title: "Usage", isShown: true },
     { id: "access", title: "Access", isShown: path !== "" },
   ].filter((tab) => tab.isShown);
   // Links to the tabs of earlier releases lead to the timeline.
@@ -103,6 +105,7 @@ export function KeyView({ path, tab, onChange }: Props) {
           onChange={changed}
         />
       )}
+      {current === "usage" && <Usage path={path} />}
       {current === "access" && <AccessView path={path} rights={rights} />}
     </>
   );
