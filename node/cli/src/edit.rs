@@ -11,7 +11,6 @@ use kvs_system::text::escaped;
 use serde_json::value::RawValue;
 use tempfile::TempPath;
 
-use crate::difference::{Reveal, preview};
 use crate::format::{self, ttl_until};
 use crate::remote::Remote;
 use crate::{CommandResult, Failure, output, put, terminal};
@@ -58,12 +57,8 @@ impl Edit {
                 Err(error) => format!("the text is not JSON: {error}"),
                 Ok(value) => match self.write(&client, stored.as_ref(), value.clone()).await {
                     Ok(written) => {
-                        let summary = format_args!(
-                            "{} = {}",
-                            self.key,
-                            preview(&self.key, &value, Reveal::ExceptSecrets)
-                        );
-                        return put::print_written(&written, &self.remote, summary);
+                        let echo = put::echo(&self.key, &value, &self.remote);
+                        return put::print_written(&written, &self.remote, format_args!("{echo}"));
                     }
                     Err(error) if error.code() == Some(ErrorCode::SchemaViolated) => {
                         error.to_string()

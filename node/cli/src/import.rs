@@ -3,6 +3,7 @@
 mod batches;
 pub(crate) mod boundary;
 pub(crate) mod caveat;
+mod claims;
 mod default_ttl;
 mod files;
 pub mod folder;

@@ -79,10 +79,10 @@ impl Put {
             (None, true) => Condition::Absent,
             (None, false) => Condition::Always,
         };
-        let excerpt = preview(&self.key, &value, Reveal::ExceptSecrets);
+        let echo = echo(&self.key, &value, &self.remote);
         let options = PutOptions { ttl: self.ttl, condition };
         let written = client.put_with(&self.key, value, &options).await?;
-        print_written(&written, &self.remote, format_args!("{} = {excerpt}", self.key))
+        print_written(&written, &self.remote, format_args!("{echo}"))
     }
 
     /// Refuses values that the shell has split, and arguments in the wrong order.
@@ -185,6 +185,14 @@ fn restore_quotes(text: &str) -> Option<String> {
     let is_json_like = text.starts_with(['{', '[']);
     let value = is_json_like.then(|| serde_saphyr::from_str::<serde_json::Value>(text).ok())??;
     (value.is_object() || value.is_array()).then(|| value.to_string())
+}
+
+/// The summary of a write for [`print_written`]. It is empty unless it is printed, which saves the search for secrets.
+pub(crate) fn echo(key: &str, value: &Value, remote: &Remote) -> String {
+    if remote.json || !output::is_terminal() {
+        return String::new();
+    }
+    format!("{key} = {}", preview(key, value, Reveal::ExceptSecrets))
 }
 
 /// Prints the new version, and on a terminal also `summary`.

@@ -20,7 +20,7 @@ use tokio::sync::watch;
 
 use self::delivery::{Delivery, DeliveryOptions};
 use self::output::resolve;
-use self::template::{RenderError, Template};
+use self::template::{RenderError, Template, first_secret};
 use crate::follow::{FollowOptions, Follower, Selection, Snapshot};
 use crate::process::{Signals, ended_by, is_ignored};
 use crate::remote::Remote;
@@ -61,7 +61,7 @@ type Texts = Vec<Result<Text, RenderError>>;
 #[derive(Debug, PartialEq, Eq)]
 struct Text {
     content: String,
-    /// A key with a secret that was read for it.
+    /// A key with a secret that was read for it, if others may be able to read the file.
     secret: Option<String>,
 }
 
@@ -75,11 +75,11 @@ impl Render {
         let (templates, files): (Vec<_>, Vec<_>) = targets.collect::<Result<_, _>>()?;
         report_shared_files(&files);
         let mut delivery =
-            Delivery::new(&self.delivery, files, self.follow.once, self.remote.json)?;
+            Delivery::new(&self.delivery, files.clone(), self.follow.once, self.remote.json)?;
         // The keys are followed while a command runs.
         let (sender, texts) = watch::channel(Arc::default());
         let (result, signal) = tokio::select! {
-            result = self.follow(&templates, &sender, environment) => (result, None),
+            result = self.follow(&templates, &files, &sender, environment) => (result, None),
             result = delivery.run(texts) => (result, None),
             signal = signals.next() => {
                 let is_failure = self.follow.once || matches!(signal, Signal::HUP | Signal::QUIT);
@@ -94,13 +94,17 @@ impl Render {
     async fn follow(
         &self,
         templates: &[Template],
+        files: &[Option<PathBuf>],
         sender: &watch::Sender<Arc<Texts>>,
         environment: &Environment,
     ) -> CommandResult {
         let mut follower = Follower::new(&self.remote, environment, self.follow)?;
         let (mut snapshot, mut is_first) = (Arc::<Snapshot>::default(), true);
         loop {
-            let (texts, reads) = render(templates, &snapshot, is_first);
+            let may_expose = files
+                .iter()
+                .map(|file| file.as_ref().is_some_and(|it| self.delivery.may_expose(it)));
+            let (texts, reads) = render(templates, may_expose, &snapshot, is_first);
             follower.select(reads);
             if let Some(texts) = texts {
                 let failures = texts.iter().filter_map(|text| text.as_ref().err());
@@ -125,11 +129,12 @@ impl Render {
 /// Renders all templates. Without texts, the snapshot lacks keys that they read.
 fn render(
     templates: &[Template],
+    may_expose: impl Iterator<Item = bool>,
     snapshot: &Arc<Snapshot>,
     is_first: bool,
 ) -> (Option<Texts>, Selection) {
     let (mut texts, mut reads) = (Vec::new(), Selection::default());
-    for template in templates {
+    for (template, may_expose) in templates.iter().zip(may_expose) {
         let mut rendering = template.render(snapshot);
         // Prefixes outside the scopes look empty, and at the start there are no last values to use instead.
         let has_prefix = rendering.reads.outer_prefixes().next().is_some();
@@ -138,7 +143,8 @@ fn render(
             rendering.text = Err(RenderError::Missing(missing));
         }
         reads.merge(rendering.reads);
-        texts.push(rendering.text.map(|content| Text { content, secret: rendering.secret }));
+        let secret = || may_expose.then(|| first_secret(&rendering.used, snapshot)).flatten();
+        texts.push(rendering.text.map(|content| Text { content, secret: secret() }));
     }
     let is_complete = !texts.iter().any(|text| matches!(text, Err(RenderError::Unread)));
     (is_complete.then_some(texts), reads)

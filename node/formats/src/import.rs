@@ -13,7 +13,7 @@ mod steps;
 pub use self::formats::read_document;
 pub use self::formats::{
     Content, Decimal, Entries, Entry, Format, Found, Interrupted, Options, Position, Syntax,
-    check_checkout, is_empty_yaml, members, old_boolean, quoted, repeated_name,
+    check_checkout, is_empty_yaml, members, old_boolean, quoted, repeated_name, sops,
 };
 pub use self::keys::{Keys, Rename};
 pub use self::record::{Effect, Expiry, Record, on_one_line};

@@ -1,11 +1,11 @@
 //! Any bytes as a file of another program, the first one being its format: it is read or refused and comes to an end, and
 //! what is JSON in it is JSON. A name from it is a key, or refused as one. A document stays JSON when it is merged
-//! and split, and the lines of its fields can be looked up.
+//! and split, and the lines of its fields can be looked up. The checks of SOPS files take any text.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
 
-use self::import::formats::{Content, Format, Found, Options, Syntax, read};
+use self::import::formats::{Content, Format, Found, Options, Syntax, read, sops};
 use self::import::keys::Keys;
 use self::import::layers;
 use self::node::text::{self, TextReader};
@@ -53,7 +53,16 @@ fuzz_target!(|data: &[u8]| {
     }
     assert!(count <= most);
     let _ = Format::detect("-", &String::from_utf8_lossy(data), options.split);
+    check_sops(&String::from_utf8_lossy(data));
 });
+
+fn check_sops(text: &str) {
+    assert!(!sops::is_encrypted(text) || text.contains(sops::ENCRYPTED));
+    assert!(sops::is_encrypted(&format!("{text}\nsops_mac={}", sops::ENCRYPTED)));
+    for name in ["a.env", "a.ini", "a.json", "a.yaml"] {
+        assert!(sops::plain_value(name, text).is_none_or(|place| !place.contains('\n')));
+    }
+}
 
 fn check_layer(json: &str, syntax: Syntax, text: &str) {
     let Ok(Some(merged)) = layers::merge(&[json, json]) else { return };

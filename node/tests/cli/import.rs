@@ -417,3 +417,17 @@ fn an_expiry_that_an_import_adds_or_an_export_omits_is_reported() {
     let exported = node.kvs(["export", "--as", "json", "--server", &cache]).assert().success();
     assert!(stderr(&exported).contains("omits the expiry"), "{}", stderr(&exported));
 }
+
+#[test]
+fn only_the_first_file_that_exceeds_a_batch_is_sent() {
+    let node = OneNode::new();
+    let large = "a".repeat(17 << 20);
+    for (name, text) in [("files/a", large.as_str()), ("files/b", &large), ("files/c", "1")] {
+        node.machine.file(name, text);
+    }
+    let errors = stderr(&node.kvs(["import", "files", "--all-errors"]).assert().code(1));
+    let requests: Vec<_> =
+        errors.lines().filter_map(|line| line.split("(request ").nth(1)).collect();
+    assert!(matches!(requests[..], [first, second] if first == second), "{errors}");
+    assert_eq!(node.run(["get", "c"]).trim_end(), "1");
+}

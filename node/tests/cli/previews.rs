@@ -129,6 +129,23 @@ fn every_preview_hides_each_secret_and_nothing_else() {
 }
 
 #[test]
+fn the_echo_of_an_edit_hides_a_secret() {
+    let node = OneNode::new();
+    node.machine.file("edited", &json!({"host": OPEN, "password": SECRET}).to_string());
+    for (key, shows_host) in [("db", true), ("secrets/db", false)] {
+        let (ours, theirs) = terminal();
+        let mut edit = node.machine.std(["edit", key, "--server", &node.url]);
+        edit.env_remove("VISUAL").env("EDITOR", "cp edited").stdout(theirs);
+        assert!(edit.status().unwrap().success());
+        drop(edit);
+        let shown = BufReader::new(ours).lines().next().unwrap().unwrap();
+        assert!(shown.contains("(hidden)") && !shown.contains(SECRET), "{shown}");
+        assert_eq!(shown.contains(OPEN), shows_host, "{shown}");
+        assert!(node.run(["get", key]).contains(SECRET));
+    }
+}
+
+#[test]
 fn the_list_of_conflicts_hides_the_same() {
     let machine = Machine::new();
     let [url, _] = machine.cluster(["a", "b"]);

@@ -15,6 +15,8 @@ use crate::{Failure, format};
 /// Limits of a batch, below the default limits of a node.
 const BATCH_KEYS: usize = 500;
 const BATCH_BYTES: usize = 4 << 20;
+/// Nothing is read ahead of a record that is larger than this. Otherwise four of them would be in memory at once.
+const LARGE_BYTES: usize = 4 * BATCH_BYTES;
 
 /// The most keys whose hashes are kept to notice a repetition, in about 9 MiB. For later keys, the journal shows one if the
 /// import has written the first entry.
@@ -35,6 +37,8 @@ pub(super) struct Batch {
     pub(super) records: Vec<QueuedRecord>,
     /// Whether the batch before it has one of its keys too.
     pub(super) repeats_keys: bool,
+    /// The reader waits until this is dropped.
+    pub(super) pause: Option<oneshot::Sender<()>>,
 }
 
 /// What a source has beside records.
@@ -154,6 +158,12 @@ impl Grouper {
         self.batch.repeats_keys |= self.previous_keys.contains(key);
         self.keys.insert(key.clone());
         self.batch.records.push(queued);
+        if bytes > LARGE_BYTES {
+            let (pause, resumed) = oneshot::channel();
+            self.batch.pause = Some(pause);
+            self.send()?;
+            let _dropped = resumed.blocking_recv();
+        }
         if self.batch.records.len() == BATCH_KEYS { self.send() } else { Some(()) }
     }
 
@@ -166,5 +176,29 @@ impl Grouper {
         self.keys.clear();
         self.bytes = 0;
         self.batches.blocking_send(mem::take(&mut self.batch)).ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nothing_is_read_ahead_of_a_large_record() {
+        let (sender, mut batches) = mpsc::channel(1);
+        let reader = std::thread::spawn(move || {
+            let mut grouper = Grouper::new(sender);
+            for bytes in [1, LARGE_BYTES + 1, 1] {
+                let record = Record::parse(r#"{"key":"a","data":1}"#).unwrap();
+                grouper.add(QueuedRecord { line: 1, record, is_repeated: false }, bytes)?;
+            }
+            grouper.send()
+        });
+        for is_large in [false, true, false] {
+            let batch = batches.blocking_recv().unwrap();
+            let waits = batch.pause.as_ref().is_some_and(|pause| !pause.is_closed());
+            assert_eq!(waits && batches.is_empty(), is_large);
+        }
+        assert_eq!(reader.join().unwrap(), Some(()));
     }
 }

@@ -1,6 +1,6 @@
 //! Reads a single file, or each file of a folder, into steps.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, Cursor, Read};
@@ -15,6 +15,7 @@ use kvs_formats::import::{
 use kvs_system::text::{self, TextReader, escaped};
 use kvs_types::secret;
 
+use super::claims::{self, Claims};
 use super::layer::Naming;
 use super::reading::Reading;
 use super::sops::{self, Secrets};
@@ -110,15 +111,18 @@ pub(super) fn of_folder(
 ) -> io::Result<impl Iterator<Item = (Arc<SourceFile>, Step)> + use<>> {
     let listed = walk::list(root, only, &reading, excluded)?;
     let folder = Folder { root: root.to_owned(), verbatim: verbatim_names(root)?, reading };
-    let steps = listed.into_iter().flat_map(move |Listed { name, step }| {
+    let roots = listed.iter().map(|file| file.step.is_none().then(|| folder.root_key(&file.name)));
+    let contested = claims::contested(roots);
+    let listed = listed.into_iter().zip(contested);
+    let steps = listed.flat_map(move |(Listed { name, step }, is_contested)| {
         let file = folder.source(&name);
         let steps =
             step.map_or_else(|| folder.read(&name, file.secret.is_some()), |step| Ok(one(step)));
-        until_interrupted(steps).map(move |step| (Arc::clone(&file), step))
+        until_interrupted(steps).map(move |step| (Arc::clone(&file), is_contested, step))
     });
-    let mut files = HashMap::new();
-    Ok(steps.map(move |(file, step)| {
-        let step = claim(&mut files, &file, step);
+    let mut claims = Claims::default();
+    Ok(steps.map(move |(file, is_contested, step)| {
+        let step = claims.check(&file, is_contested, step);
         (file, step)
     }))
 }
@@ -142,17 +146,6 @@ pub(super) fn in_file(file: &str, step: Step) -> Step {
         Step::Note(message) => Step::Note(placed(message)),
         other => other,
     }
-}
-
-/// Refuses a key that another file has given already.
-fn claim(files: &mut HashMap<String, Arc<SourceFile>>, file: &Arc<SourceFile>, step: Step) -> Step {
-    let Step::Write { line, record, .. } = &step else { return step };
-    let first = files.entry(record.key.clone()).or_insert_with(|| Arc::clone(file));
-    if first == file {
-        return step;
-    }
-    let place = import::place(*line, &record.key);
-    Step::Invalid(format!("{place}: {} gives the same key", escaped(&first.path)))
 }
 
 fn one(step: Step) -> Steps {
@@ -188,12 +181,14 @@ impl Folder {
         }
         let bytes = self.bytes(file)?;
         if self.reading.layer.secrets == Secrets::Skipped {
-            sops::ciphertext(&bytes)?;
+            sops::check_without_key(name, &bytes)?;
             return Ok(one(Step::LeftOut { name: name.to_owned(), kind: SKIPPED_SECRET }));
         }
         let content = sops::decrypt(name, &bytes)?;
-        if matches!(self.parsing(name), Some((Format::Env, _))) {
-            sops::check_variables(&content)?;
+        match self.parsing(name) {
+            Some((Format::Env, _)) => sops::check_variables(&content)?,
+            Some((Format::Properties, _)) => sops::check_properties(&content)?,
+            _ => {}
         }
         self.convert(name, Cursor::new(content))
     }
@@ -216,15 +211,24 @@ impl Folder {
             parsing.as_ref().map(|(format, stem)| (*format, stem.as_str())),
             &self.reading,
         );
-        let (layer, named) =
-            (&self.reading.layer, parsing.map_or_else(|| self.named(name), |(_, stem)| stem));
-        let key = (layer.secrets != Secrets::Ordinary)
-            .then(|| self.reading.keys.key(without_own_value(&named)).unwrap_or_default());
+        let layer = &self.reading.layer;
+        let key = (layer.secrets != Secrets::Ordinary).then(|| self.key(name));
         // The key counts too, so that a layer can give the mark to a file that must keep its place.
         let secret = key.filter(|key| {
             secret::is_marked(key) || secret::is_marked(&layer.folder.join(name).to_string_lossy())
         });
         Arc::new(SourceFile { secret, ..file })
+    }
+
+    /// The key that the path of a file stands for. It is empty if that is no valid key.
+    fn key(&self, name: &str) -> String {
+        let named = self.parsing(name).map_or_else(|| self.named(name), |(_, stem)| stem);
+        self.reading.keys.key(without_own_value(&named)).unwrap_or_default()
+    }
+
+    /// The key that all values of a file are at or below. A rename can move them anywhere.
+    fn root_key(&self, name: &str) -> String {
+        if self.reading.keys.renames.is_empty() { self.key(name) } else { String::new() }
     }
 
     /// The format of a file that is parsed, and the name that precedes its own names.
@@ -276,12 +280,8 @@ impl Folder {
             }
             _ => None,
         };
-        let remark = self
-            .reading
-            .layer
-            .secrets
-            .remark(&String::from_utf8_lossy(content.as_bytes()))
-            .or(remark);
+        let text = str::from_utf8(content.as_bytes()).unwrap_or_default();
+        let remark = self.reading.layer.secrets.remark(text).or(remark);
         Ok(Box::new(remark.map(Ok).into_iter().chain(self.value(name, content))))
     }
 

@@ -7,8 +7,8 @@ use std::collections::VecDeque;
 use futures_util::future::try_join;
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use kvs_client::{
-    Absence, BatchItem, BatchOutcome, BatchResult, Client, ClientError, Condition, PutOptions,
-    Value,
+    Absence, BatchItem, BatchOutcome, BatchResult, Client, ClientError, Condition, Problem,
+    PutOptions, Value,
 };
 use kvs_formats::import::{Effect, Expiry, Record, place};
 use kvs_system::text::escaped;
@@ -43,6 +43,8 @@ pub(super) struct Sender {
     client: Client,
     /// What would change, until it is printed.
     changes: Vec<String>,
+    /// The node's limit for the bytes of a batch, with the refusal that named it.
+    limit: Option<(usize, Box<Problem>)>,
     journal: Journal,
     mode: Mode,
     progress: Progress,
@@ -73,6 +75,7 @@ impl Sender {
             expiry_warning: None,
             client,
             changes,
+            limit: None,
             journal,
             mode,
             progress,
@@ -81,27 +84,25 @@ impl Sender {
 
     pub(super) async fn send_all(&mut self, batches: &mut Batches) -> CommandResult {
         let client = self.client.clone();
-        let mut ready = batches.next().await.map(|batch| (batch.records, None));
-        while let Some((records, current)) = ready {
+        let mut ready = batches.next().await.map(|batch| (batch, None));
+        while let Some((batch, current)) = ready {
             let next = async {
-                let Some(Batch { records, repeats_keys }) = batches.next().await else {
+                let Some(next) = batches.next().await else {
                     return Ok(None);
                 };
                 // Later records of a key overwrite earlier ones, so those are written before it is read again.
-                let current = if repeats_keys { None } else { Some(read(&client, &records).await) };
-                Ok(Some((records, current)))
+                let current =
+                    if next.repeats_keys { None } else { Some(read(&client, &next.records).await) };
+                Ok(Some((next, current)))
             };
-            ((), ready) = try_join(self.send_batch(records, current), next).await?;
+            ((), ready) = try_join(self.send_batch(batch, current), next).await?;
         }
         Ok(())
     }
 
     /// If the node refuses the batch as too large, sends its halves.
-    async fn send_batch(
-        &mut self,
-        records: Vec<QueuedRecord>,
-        mut current: Current,
-    ) -> CommandResult {
+    async fn send_batch(&mut self, batch: Batch, mut current: Current) -> CommandResult {
+        let Batch { records, pause, .. } = batch;
         let mut batches = VecDeque::from([records]);
         while let Some(mut batch) = batches.pop_front() {
             match self.send(&batch, current.take()).await {
@@ -115,10 +116,12 @@ impl Sender {
                     for queued in &batch {
                         self.add_error(queued, &error.to_string());
                     }
+                    self.limit = batch_limit(error).or_else(|| self.limit.take());
                 }
                 Err(error) => return Err(interrupted(&batch, &error)),
             }
         }
+        drop(pause);
         self.progress.show(self.counts.total());
         self.progress.print(&std::mem::take(&mut self.changes))
     }
@@ -173,6 +176,7 @@ impl Sender {
         if !unconfirmed.is_empty() && !self.mode.dry_run {
             self.client.batch(unconfirmed).await?;
         }
+        self.check_limit(&writes)?;
         let outcomes = match self.mode.dry_run {
             _ if writes.is_empty() => Vec::new(),
             true => self.check(writes).await?,
@@ -204,6 +208,20 @@ impl Sender {
                     }
                 }
             }
+        }
+        Ok(())
+    }
+
+    /// Repeats a refusal instead of sending another value that cannot fit. The connection of a refused request keeps its
+    /// body for seconds, so many of them would add up.
+    fn check_limit(&self, writes: &[Write]) -> Result<(), ClientError> {
+        let (Some((limit, problem)), [write]) = (&self.limit, writes) else { return Ok(()) };
+        let length = match &write.value {
+            Value::Json(json) => json.get().len(),
+            Value::Bytes { data, .. } => data.len() * 4 / 3,
+        };
+        if length > *limit && !write.has_flags() {
+            return Err(ClientError::Problem(problem.clone()));
         }
         Ok(())
     }
@@ -344,6 +362,14 @@ fn describe(record: &Record, current: &BatchResult, reveal: Reveal) -> Vec<Strin
 /// Whether the node refused a whole batch because of its size or number of items.
 fn is_too_large(error: &ClientError) -> bool {
     matches!(error.status(), Some(413 | 422))
+}
+
+/// Nodes name the limit only in the text of their refusal.
+fn batch_limit(error: ClientError) -> Option<(usize, Box<Problem>)> {
+    let ClientError::Problem(problem) = error else { return None };
+    let (limit, _) =
+        problem.detail.strip_prefix("the batch has more than ")?.split_once(" bytes")?;
+    Some((limit.parse().ok()?, problem))
 }
 
 /// A value to write.

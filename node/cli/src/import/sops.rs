@@ -5,11 +5,10 @@ use std::io::{self, Write as _};
 use std::process::{Command, Output, Stdio};
 use std::thread;
 
+use kvs_formats::import::sops::{ENCRYPTED, is_encrypted, plain_value};
 use kvs_formats::import::{Step, check_checkout};
 use kvs_system::text;
 
-/// The beginning of each encrypted value.
-const ENCRYPTED: &str = "ENC[AES256_GCM,";
 const BYTE_ORDER_MARK: &str = "\u{feff}";
 
 /// What is done with the files of secrets.
@@ -36,16 +35,8 @@ impl Secrets {
     }
 }
 
-/// Each of the formats has a section `sops` with an encrypted `mac`.
-fn is_encrypted(text: &str) -> bool {
-    let mut names = text.match_indices(ENCRYPTED).filter_map(|(at, _)| text.get(..at));
-    names.any(|before| {
-        before.trim_end_matches([' ', '\r', '\n', '"', '\'', ':', '=']).ends_with("mac")
-    }) && text.contains("sops")
-}
-
 /// The file as `sops` wrote it. The line endings of a checkout on Windows would make a `.env` file fail.
-pub(super) fn ciphertext(bytes: &[u8]) -> Result<String, String> {
+fn ciphertext(bytes: &[u8]) -> Result<String, String> {
     let text = text::decode(bytes).unwrap_or_default().replace("\r\n", "\n");
     check_checkout(&text)?;
     if is_encrypted(&text) && text.matches(ENCRYPTED).count() == 1 {
@@ -55,6 +46,14 @@ pub(super) fn ciphertext(bytes: &[u8]) -> Result<String, String> {
         "it is among the secrets, but is not encrypted; run `sops encrypt --in-place` on it, or list it under `ignore` in \
          kvs-apply.yaml if it is no value".to_owned()
     })
+}
+
+/// Refuses a file that certainly cannot be decrypted.
+pub(super) fn check_without_key(name: &str, bytes: &[u8]) -> Result<(), String> {
+    let Some(place) = plain_value(name, &ciphertext(bytes)?) else { return Ok(()) };
+    Err(format!(
+        "{place}: the value is not encrypted, as if it was added by hand; remove it, and add it with `sops edit`"
+    ))
 }
 
 /// Returns the content of a file.
@@ -78,9 +77,29 @@ pub(super) fn check_variables(content: &[u8]) -> Result<(), String> {
         !value.trim_start().starts_with(['"', '\''])
             && [" #", "\t#", "\\n"].iter().any(|sign| value.contains(sign))
     };
-    String::from_utf8_lossy(content).lines().position(is_ambiguous).map_or(Ok(()), |at| {
-Err(format!("line {}: ` #` and line breaks are ambiguous here; put the value in double quotes with `sops edit`", at + 1))
-})
+    let Some(at) = String::from_utf8_lossy(content).lines().position(is_ambiguous) else {
+        return Ok(());
+    };
+    Err(format!(
+        "line {}: ` #` and line breaks are ambiguous here; put the value in double quotes with `sops edit`",
+        at + 1
+    ))
+}
+
+/// Refuses a line that may be only a password. It would become the name of a key, and names are never hidden.
+pub(super) fn check_properties(content: &[u8]) -> Result<(), String> {
+    let mut continues = false;
+    let is_bare = |line: &str| {
+        let is_first = !continues;
+        if is_first && (line.is_empty() || line.starts_with(['#', '!'])) {
+            return false;
+        }
+        continues = (line.len() - line.trim_end_matches('\\').len()) % 2 == 1;
+        is_first && !line.contains(['=', ':'])
+    };
+    let text = text::decode(content).unwrap_or_default();
+    let Some(at) = text.lines().map(str::trim_start).position(is_bare) else { return Ok(()) };
+    Err(format!("line {}: it has no `=` or `:`; write it as NAME=VALUE with `sops edit`", at + 1))
 }
 
 /// The extension of `name` selects the format. The errors of `sops` can quote values and their hashes, so only its exit code
@@ -112,4 +131,85 @@ fn run(name: &str, input: &str) -> io::Result<Output> {
         scope.spawn(|| stdin.map(|mut stdin| stdin.write_all(input.as_bytes())));
         child.wait_with_output()
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+    use serde_json::json;
+
+    use super::*;
+
+    const CIPHER: &str = "ENC[AES256_GCM,data:Yg==,iv:KS==,tag:R+==,type:str]";
+
+    /// A file of each format, with an encrypted field and the given one.
+    fn files(name: &str, value: &str, setting: &str, rule: &str) -> [(&'static str, String); 4] {
+        let json =
+            json!({"A": CIPHER, name: [value, null], "sops": {"mac": CIPHER, setting: rule}});
+        let yaml = format!("A: {CIPHER}\n'{name}':\n  B: '{value}'\nsops:\n  mac: {CIPHER}\n");
+        let env = format!("# note\nA={CIPHER}\n\n{name}={value}\nsops_mac={CIPHER}\n");
+        let ini = format!("; note\nA = {CIPHER}\n[B]\n{name} = {value}\n[sops]\nmac = {CIPHER}\n");
+        [
+            ("a.json", json.to_string()),
+            ("a.yaml", format!("{yaml}  {setting}: '{rule}'\n")),
+            ("a.env", format!("{env}sops_{setting}={rule}\n")),
+            ("a.ini", format!("{ini}enc = \"\"\"a\n[b]\n\"\"\"\n{setting} = {rule}\n")),
+        ]
+    }
+
+    #[test]
+    fn a_plain_value_is_refused_only_if_the_rule_of_its_file_encrypts_it() {
+        for (setting, rule, name, is_refused) in [
+            ("version", "3", "a_unencrypted", false),
+            ("unencrypted_suffix", "_open", "a_open", false),
+            ("unencrypted_suffix", "_open", "a_unencrypted", true),
+            ("encrypted_suffix", "_enc", "a_enc", true),
+            ("encrypted_suffix", "_enc", "a", false),
+            ("encrypted_regex", "^(A|data)$", "data", true),
+            ("encrypted_regex", "^(A|data)$", "metadata", false),
+            ("unencrypted_regex", "^host", "hosts", false),
+            ("unencrypted_regex", "^host", "ghost", true),
+            ("unencrypted_regex", "^a|b$", "ax", false),
+            ("unencrypted_regex", "(?i)HOST", "host", false),
+            ("unencrypted_comment_regex", "note", "a", false),
+        ] {
+            for (file, text) in files(name, "plum7", setting, rule) {
+                assert_eq!(check_without_key(file, text.as_bytes()).is_err(), is_refused, "{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_property_needs_a_name() {
+        let valid = "a=1\\\n  2\n\nb:\nc=\\\\\n! note\\\n";
+        assert_eq!(check_properties(valid.as_bytes()), Ok(()));
+        let error = check_properties(format!("{valid}plum7").as_bytes()).unwrap_err();
+        assert!(error.starts_with("line 7") && !error.contains("plum7"), "{error}");
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn a_file_is_recognised_by_its_mac_and_a_plain_value_is_never_quoted(
+            name in "x[a-l_]{0,8}",
+            plain in "plum7[a-z0-9=:#é ]{0,12}",
+            ending in "\r?\n",
+            noise in any::<String>(),
+        ) {
+            for value in [CIPHER, "", &plain] {
+                for (file, text) in files(&name, value, "version", "3") {
+                    let text = text.replace('\n', &ending);
+                    let surrounded = [noise.as_str(), &text, &noise].concat();
+                    prop_assert!(is_encrypted(&surrounded));
+                    prop_assert!(!is_encrypted(&surrounded.replace("mac", "other")));
+                    prop_assert!(!is_encrypted(&surrounded.replace("sops", "other")));
+                    let error = check_without_key(file, text.as_bytes()).err();
+                    prop_assert_eq!(error.is_some(), value == plain, "{}", text);
+                    prop_assert!(!error.unwrap_or_default().contains("plum7"));
+                }
+            }
+        }
+    }
 }

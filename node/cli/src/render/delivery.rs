@@ -53,6 +53,13 @@ pub(super) struct DeliveryOptions {
     mode: Option<u32>,
 }
 
+impl DeliveryOptions {
+    /// Whether a secret in this file could need a warning. A user who has given a mode has decided who may read.
+    pub(super) fn may_expose(&self, file: &Path) -> bool {
+        self.mode.is_none() && (exposure::is_open(file) || !file.exists())
+    }
+}
+
 const CHECK_HELP: &str = "Run this in a shell for each file that is to change, with the path of its new content in \
                           $KVS_CANDIDATE; if it fails, all files stay as they are";
 
@@ -181,9 +188,8 @@ impl<'a> Delivery<'a> {
         Ok(setbacks)
     }
 
-    /// A user who has given a mode has decided who may read.
     fn report_exposed(&mut self, texts: &Texts) {
-        for (file, text) in self.files.iter().zip(texts).filter(|_| self.options.mode.is_none()) {
+        for (file, text) in self.files.iter().zip(texts) {
             if let (Some(file), Ok(Text { secret: Some(key), .. })) = (file, text)
                 && exposure::is_open(file)
                 && self.exposed.insert(file.clone())

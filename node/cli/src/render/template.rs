@@ -14,10 +14,12 @@ use thiserror::Error;
 use self::json::Digits;
 use self::language::environment;
 use self::reader::{Reader, Reads};
+use crate::difference::has_secret;
 use crate::follow::{Selection, Snapshot};
 
 /// The most numbers that are tried one by one, in a template that calculates with some.
 const MAX_TRIALS: usize = 32;
+const HIDDEN_KEY: &str = "a key whose computed name may have a secret";
 
 /// A template with its name for errors.
 #[derive(Clone, Debug)]
@@ -32,8 +34,13 @@ pub(super) struct Rendering {
     pub(super) text: Result<String, RenderError>,
     /// What the template read.
     pub(super) reads: Selection,
-    /// The first of those keys that has a secret.
-    pub(super) secret: Option<String>,
+    /// The keys whose values it used, in that order.
+    pub(super) used: Vec<String>,
+}
+
+/// The first of these keys that has a secret. This is slow for large values.
+pub(super) fn first_secret(keys: &[String], snapshot: &Snapshot) -> Option<String> {
+    keys.iter().find(|key| snapshot.get(key).is_some_and(|value| has_secret(key, value))).cloned()
 }
 
 #[derive(Debug, PartialEq, Eq, Error)]
@@ -101,17 +108,14 @@ impl Template {
         let digits = Arc::new(digits);
         let (text, reads) = self.render_as(snapshot, &digits, UndefinedBehavior::Strict);
         if reads.is_complete {
-            let text = text.map_err(|error| self.explain(&error, &reads.missing));
-            return (
-                Rendering { text, reads: reads.selection, secret: reads.secret },
-                reads.numbers,
-            );
+            let text = text.map_err(|error| self.explain(&error, &reads, snapshot));
+            return (Rendering { text, reads: reads.selection, used: reads.used }, reads.numbers);
         }
         // Goes on after the first unread key, to find all of them at once.
         let (_, mut all) = self.render_as(snapshot, &digits, UndefinedBehavior::Chainable);
         all.selection.merge(reads.selection);
         (
-            Rendering { text: Err(RenderError::Unread), reads: all.selection, secret: None },
+            Rendering { text: Err(RenderError::Unread), reads: all.selection, used: Vec::new() },
             reads.numbers,
         )
     }
@@ -131,18 +135,41 @@ impl Template {
         (text, reads)
     }
 
-    fn explain(&self, error: &Error, missing: &BTreeSet<String>) -> RenderError {
-        let keys = missing.iter().map(String::as_str).collect::<Vec<_>>().join(" or ");
-        if missing.is_empty() {
-            return RenderError::Invalid(with_root_cause(error));
+    /// A template can transform a secret, so searching a message for it would not suffice. Once one was read, an error
+    /// quotes only the template itself.
+    fn explain(&self, error: &Error, reads: &Reads, snapshot: &Snapshot) -> RenderError {
+        let knows_secret =
+            reads.has_secret_variable || first_secret(&reads.used, snapshot).is_some();
+        let reason = if knows_secret { self.without_values(error) } else { with_root_cause(error) };
+        if reads.missing.is_empty() {
+            return RenderError::Invalid(reason);
         }
+        let keys = reads
+            .missing
+            .iter()
+            .map(String::as_str)
+            .map(|key| if knows_secret && !self.text.contains(key) { HIDDEN_KEY } else { key });
+        let keys = keys.collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join(" or ");
         // Without a detail, the undefined value is not from the template itself.
         RenderError::Missing(match (error.kind(), error.detail(), error.line()) {
             (ErrorKind::UndefinedError, None, Some(line)) => {
                 format!("{}:{line} needs a value of {keys}", self.name)
             }
-            _ => format!("{}; there is no value of {keys}", with_root_cause(error)),
+            _ => format!("{reason}; there is no value of {keys}"),
         })
+    }
+
+    fn without_values(&self, error: &Error) -> String {
+        use ErrorKind::{UndefinedError, UnknownFilter, UnknownFunction, UnknownMethod};
+        match error.kind() {
+            // These quote only names from the template.
+            UndefinedError | UnknownFilter | UnknownFunction | UnknownMethod => error.to_string(),
+            kind => format!(
+                "{kind} (in {}:{}); the details are hidden, since the template has read a secret",
+                self.name,
+                error.line().unwrap_or(1)
+            ),
+        }
     }
 }
 
@@ -292,6 +319,38 @@ mod tests {
             let error = error.to_string();
             assert!(error.contains(wanted) && error.contains("t.j2:2"), "{error}");
         }
+    }
+
+    #[test]
+    fn no_error_shows_a_secret() {
+        let fail = |source: &str, call: &str| {
+            let values =
+                [("db", json(r#"{"password": "plum7"}"#)), ("secrets/a", json(r#""plum7""#))];
+            let template = ["{% set it = ", source, " %}\n{{ ", call, " }}"].concat();
+            render(&template, values).unwrap_err().to_string()
+        };
+        for source in [
+            "get('secrets/a')",
+            "tree('secrets').a",
+            "get('db').password",
+            "getenv('NO_SUCH_PASSWORD', default='plum' ~ 7)",
+        ] {
+            for call in [
+                "get(it)",
+                "get(it | upper) + 1",
+                "tree(it ~ '//a')",
+                "getenv(it)",
+                "('!' ~ it ~ ' a') | fromyaml",
+                "[1] | map(it) | list",
+                "{}[it]",
+            ] {
+                let error = fail(source, call).to_lowercase();
+                assert!(error.contains("t.j2:2") && !error.contains("plum7"), "{call}: {error}");
+            }
+            assert_eq!(fail(source, "get('a/b')"), "t.j2:2 needs a value of a/b");
+            assert!(fail(source, "nosuch").contains("nosuch"));
+        }
+        assert_eq!(fail("'a'", "get(it ~ '/b')"), "t.j2:2 needs a value of a/b");
     }
 
     #[test]

@@ -12,6 +12,7 @@ mod exports;
 mod lines;
 mod manifest;
 mod position;
+pub mod sops;
 mod stored;
 mod table;
 mod variables;

@@ -179,7 +179,11 @@ fn each_mistake_names_its_file_and_stops_all_stages() {
     let intact = fs::read_to_string(shop.machine.path(FILE)).unwrap();
     shop.machine.file(FILE, &format!("added: {MARK}\n{intact}"));
     prints(&shop.with_key(apply).code(1), [FILE, "by hand"]);
+    prints(&shop.without_sops("plan config --skip-secrets").code(1), [FILE, "field added"]);
     shop.machine.file(FILE, &intact);
+    shop.encrypt("prod/secrets/a.properties", "user=till\nplum7\n");
+    prints(&shop.with_key("plan config").code(1), ["a.properties: line 2", "NAME=VALUE"]);
+    shop.remove("prod/secrets/a.properties");
     shop.write([("db.json", r#"{"properties": {"password": {"minLength": 9}}}"#)]);
     shop.manifest(&format!("{MANIFEST}schemas: {{secrets/db: db.json}}\n"));
     prints(&shop.with_key(apply).code(1), [FILE, "line 1", "/password"]);
@@ -240,6 +244,7 @@ fn each_format_gives_its_value_also_from_a_checkout_on_windows() {
     }
     shop.shell(r"sed -i 's/$/\r/; 1s/^/\xef\xbb\xbf/' config/prod/secrets/*").assert().success();
     shop.encrypt("prod/secrets/f.env", "\u{feff}A=plum7\r\n");
+    shop.without_sops("plan config --skip-secrets").success();
     prints(&shop.with_key("apply config --yes").success(), ["shop/secrets has no group"]);
     assert_eq!(shop.admin("get shop/secrets/f/A").trim_end(), MARK);
     let outsider = shop.user("till", "read:shop");

@@ -13,7 +13,7 @@ use serde_json::ser::PrettyFormatter;
 use super::json::{Json, stored_text};
 use crate::format;
 
-/// The language without the functions that read keys. A line with only a block leaves no line in the text.
+/// The language without the functions that read keys and variables. A line with only a block leaves no line in the text.
 pub(super) fn environment<'a>(undefined: UndefinedBehavior) -> Environment<'a> {
     let mut environment = Environment::new();
     environment.set_undefined_behavior(undefined);
@@ -31,8 +31,6 @@ pub(super) fn environment<'a>(undefined: UndefinedBehavior) -> Environment<'a> {
     environment.add_filter("b64encode", encode_base64);
     environment.add_filter("b64decode", decode_base64);
     environment.add_filter("quote", quote);
-    // Templates often have a variable named `env`, and test whether it is defined.
-    environment.add_function("getenv", variable);
     environment
 }
 
@@ -87,8 +85,7 @@ fn from_json(text: &str) -> Result<Value, Error> {
 }
 
 /// A variable of this process. Unlike a key, a missing one is an error at once, since it cannot appear later.
-#[expect(clippy::needless_pass_by_value, reason = "functions get their options like this")]
-fn variable(name: &str, options: Kwargs) -> Result<Value, Error> {
+pub(super) fn variable(name: &str, options: &Kwargs) -> Result<Value, Error> {
     let default = options.has("default").then(|| options.get("default")).transpose()?;
     options.assert_all_used()?;
     match kvs_system::config::variable(name) {

@@ -1,4 +1,4 @@
-//! The functions of templates that read keys.
+//! The functions of templates that read keys and variables.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,7 +10,7 @@ use minijinja::value::{Kwargs, Value, ValueKind};
 use minijinja::{Environment, Error};
 
 use super::json::Digits;
-use super::language::invalid;
+use super::language::{invalid, variable};
 use crate::difference::has_secret;
 use crate::follow::{Selection, Snapshot};
 
@@ -29,14 +29,15 @@ pub(super) struct Reads {
     pub(super) missing: BTreeSet<String>,
     /// The numbers that are not in their shortest form.
     pub(super) numbers: BTreeSet<String>,
-    /// The first key with a secret.
-    pub(super) secret: Option<String>,
+    /// The keys whose values were used, in that order.
+    pub(super) used: Vec<String>,
+    pub(super) has_secret_variable: bool,
 }
 
 impl Default for Reads {
     fn default() -> Self {
-        let (selection, missing, numbers) = Default::default();
-        Self { selection, is_complete: true, missing, numbers, secret: None }
+        let (selection, missing, numbers, used) = Default::default();
+        Self { selection, is_complete: true, missing, numbers, used, has_secret_variable: false }
     }
 }
 
@@ -63,6 +64,11 @@ impl Reader {
         environment.add_function("keys", move |prefix: String| reader.keys(&prefix));
         let reader = self.clone();
         environment.add_filter("fromyaml", move |value: Value| reader.parse_yaml(value));
+        // Templates often have a variable named `env`, and test whether it is defined.
+        let reader = self.clone();
+        environment.add_function("getenv", move |name: &str, options: Kwargs| {
+            reader.variable(name, &options)
+        });
     }
 
     pub(super) fn reads(&self) -> MutexGuard<'_, Reads> {
@@ -88,6 +94,13 @@ impl Reader {
             reads.missing.insert(key.to_owned());
             Value::UNDEFINED
         }))
+    }
+
+    fn variable(&self, name: &str, options: &Kwargs) -> Result<Value, Error> {
+        let value = variable(name, options)?;
+        let text = StoredValue::bytes("text/plain", value.to_string());
+        self.reads().has_secret_variable |= has_secret(name, &text);
+        Ok(value)
     }
 
     /// All values below a prefix as nested maps, which are empty if there are none.
@@ -129,9 +142,7 @@ impl Reader {
 
     /// JSON as its value, text as a string, and other bytes as they are.
     fn value(&self, key: &str, value: &StoredValue, reads: &mut Reads) -> Result<Value, Error> {
-        if reads.secret.is_none() && has_secret(key, value) {
-            reads.secret = Some(key.to_owned());
-        }
+        reads.used.push(key.to_owned());
         match value {
             StoredValue::Json(json) => self
                 .digits
