@@ -56,6 +56,9 @@ pub struct Options {
     /// Highest number of streams, blocking queries or simulated edges [default: depends on the scenario]
     #[arg(long, value_parser = clap::value_parser!(u32).range(100..=1_000_000))]
     pub watchers: Option<u32>,
+    /// Number of clients that read 15 MB in the scenario `teams-memory`; `teams` uses at most 100
+    #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(1..=5_000))]
+    pub readers: u32,
     /// Threads of the load generator
     #[arg(long, default_value_t = default_threads(), value_parser = between(1, 64))]
     pub threads: usize,

@@ -72,6 +72,7 @@ async fn execute(Cli { command, scenarios, page, options }: Cli) -> Result<()> {
                 rounds: 1,
                 seconds: 1,
                 idle_seconds: 1,
+                readers: 4,
                 keys,
                 watchers,
                 other_stores,

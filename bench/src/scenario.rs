@@ -36,6 +36,7 @@ mod rounds;
 mod schema;
 mod sessions;
 mod sites;
+mod teams;
 mod throughput;
 mod visible;
 
@@ -106,6 +107,14 @@ pub enum Scenario {
     Rollback,
     /// Durable puts with and without a JSON Schema
     Schema,
+    /// Failures and latency of a quiet team beside a busy one
+    Teams,
+    /// Peak memory with slow readers of 15 MB, with and without a memory limit
+    TeamsMemory,
+    /// Durable puts with and without 100 quotas
+    TeamsQuotas,
+    /// Duration of `kvs du` with 1,000,000 keys, and the latency of writes meanwhile
+    TeamsDu,
     /// Bytes written to disk, and latency, during an hour of overwrites
     Overwrites,
 }
@@ -128,7 +137,7 @@ impl Scenario {
         Self::SitesBulk,
     ];
 
-    pub const OF_THE_SMOKE_TEST: [Self; 12] = [
+    pub const OF_THE_SMOKE_TEST: [Self; 15] = [
         Self::Guarded,
         Self::Tls,
         Self::Bare,
@@ -141,6 +150,9 @@ impl Scenario {
         Self::ClusterVisible,
         Self::SitesBulk,
         Self::Edges,
+        Self::Teams,
+        Self::TeamsQuotas,
+        Self::TeamsDu,
     ];
 
     pub async fn run(self, options: &Options) -> Result<Section> {
@@ -178,6 +190,10 @@ impl Scenario {
             Self::Bulk => bulk::measure(options, products).await,
             Self::Rollback => rollback::measure(options).await,
             Self::Schema => schema::measure(options).await,
+            Self::Teams => Box::pin(teams::quiet::measure(options)).await,
+            Self::TeamsMemory => teams::memory::measure(options).await,
+            Self::TeamsQuotas => teams::quotas::measure(options).await,
+            Self::TeamsDu => teams::du::measure(options).await,
             Self::Overwrites => overwrites::measure(options, products).await,
         }
     }

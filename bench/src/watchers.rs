@@ -95,16 +95,21 @@ async fn on_thread<T: Send + 'static>(
     spawn_blocking(work).await.map_err(io::Error::from)?
 }
 
+/// The loopback address of the client with this number, with any port.
+pub fn own_address(number: u32) -> SocketAddr {
+    (Ipv4Addr::from_bits(FIRST_ADDRESS.to_bits() + number), 0).into()
+}
+
 fn connect(number: u32, server: SocketAddr) -> io::Result<TcpStream> {
     let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
-    let own = Ipv4Addr::from_bits(FIRST_ADDRESS.to_bits() + number);
-    socket.bind(&SocketAddr::from((own, 0)).into())?;
+    socket.bind(&own_address(number).into())?;
     socket.set_read_timeout(Some(TIMEOUT))?;
     socket.connect(&server.into())?;
     Ok(socket.into())
 }
 
-fn request(Endpoint { address, token, .. }: Endpoint, path: &str, accept: &str) -> String {
+/// The text of a GET request.
+pub fn request(Endpoint { address, token, .. }: Endpoint, path: &str, accept: &str) -> String {
     let token = token.map(|token| format!("authorization: Bearer {token}\r\n")).unwrap_or_default();
     format!("GET {path} HTTP/1.1\r\nhost: {address}\r\naccept: {accept}\r\n{token}\r\n")
 }

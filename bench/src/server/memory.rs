@@ -10,6 +10,10 @@ use super::Server;
 /// The settings whose values are amounts of memory.
 const SETTINGS: [&str; 3] = ["block_cache", "write_buffer", "queue_size"];
 
+/// What `Settings::memory` of the node adds for the program, and for each leaf of the digest tree.
+const PROGRAM_BYTES: u64 = 24 << 20;
+const LEAF_BYTES: u64 = 22;
+
 /// An entry in the output of `kvs config --json`.
 #[derive(Deserialize)]
 struct Setting {
@@ -20,7 +24,21 @@ struct Setting {
 impl Server {
     /// The sum of the node's [`SETTINGS`] in bytes, as its own program reports them.
     pub async fn configured_memory(&self) -> Result<f64> {
-        sum_of_settings(&self.command(&["config", "--json", self.config_file()?]).await?).map(float)
+        sum_of_settings(&self.settings().await?).map(float)
+    }
+
+    /// The same with the program and the digest tree, like `Settings::memory` of the node.
+    pub async fn memory_when_full(&self) -> Result<f64> {
+        let json = self.settings().await?;
+        let settings: Vec<Setting> = serde_json::from_str(&json)?;
+        let leaves = settings.iter().find(|setting| setting.name == "digest_leaves");
+        let leaves = leaves.and_then(|setting| setting.value.as_u64());
+        let leaves = leaves.context("the node reports no number for digest_leaves")?;
+        Ok(float(sum_of_settings(&json)? + PROGRAM_BYTES + leaves * LEAF_BYTES))
+    }
+
+    async fn settings(&self) -> Result<String> {
+        self.command(&["config", "--json", self.config_file()?]).await
     }
 }
 

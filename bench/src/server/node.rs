@@ -136,7 +136,7 @@ impl Server {
         Ok(Tokens { user: self.token(PREFIX).await?, root: self.token("root").await? })
     }
 
-    async fn token(&self, user: &str) -> Result<&'static str> {
+    pub async fn token(&self, user: &str) -> Result<&'static str> {
         Ok(self.command(&["token", "create", "--user", user, "--ttl", "24h"]).await?.leak())
     }
 }

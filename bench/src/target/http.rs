@@ -47,6 +47,7 @@ pub struct HttpConnection {
     sender: SendRequest<Full<Bytes>>,
     driver: Driver,
     host: HeaderValue,
+    content_type: HeaderValue,
     authorization: Option<HeaderValue>,
     session: Option<HeaderValue>,
 }
@@ -73,13 +74,20 @@ impl HttpConnection {
         let stream = stream.map_err(|source| TargetError::Connect { address, source })?;
         let (sender, driver) = http1::handshake(TokioIo::new(stream)).await?;
         let host = HeaderValue::try_from(address.to_string()).expect("an address is printable");
-        Ok(Self { sender, driver: Box::pin(driver), host, authorization: None, session: None })
+        let (driver, content_type) =
+            (Box::pin(driver), HeaderValue::from_static("application/json"));
+        Ok(Self { sender, driver, host, content_type, authorization: None, session: None })
     }
 
     /// Sends this token with every request from now on.
     pub fn set_token(&mut self, token: Option<&str>) {
         let header = |token| HeaderValue::try_from(format!("Bearer {token}"));
         self.authorization = token.map(|token| header(token).expect("a token is printable"));
+    }
+
+    /// Sends this type instead of JSON with every request from now on.
+    pub fn set_content_type(&mut self, content_type: &'static str) {
+        self.content_type = HeaderValue::from_static(content_type);
     }
 
     /// Sends this `Kvs-Session` with every request from now on.
@@ -124,7 +132,7 @@ impl HttpConnection {
         *request.uri_mut() = path.parse().expect("keys of a workload need no escaping");
         let headers = request.headers_mut();
         headers.insert(HOST, self.host.clone());
-        headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+        headers.insert(CONTENT_TYPE, self.content_type.clone());
         if let Some(authorization) = &self.authorization {
             headers.insert(AUTHORIZATION, authorization.clone());
         }
