@@ -4,8 +4,9 @@ use std::error::Error;
 use std::fmt;
 use std::io::{self, Write as _};
 use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use kvs_client::{ClientError, ErrorCode, OUTCOME_UNKNOWN, Problem, Secret, UNAVAILABLE};
+use kvs_client::{ClientError, ErrorCode, OUTCOME_UNKNOWN, Problem, UNAVAILABLE};
 use kvs_system::config::{Environment, LoadError};
 use kvs_types::causes::with_root_cause;
 
@@ -21,6 +22,13 @@ const INVALID_CONFIGURATION: u8 = 64;
 /// The node gives no advice, since it does not know its caller: an edge, for example, needs a new invitation.
 const EXPIRED_TOKEN_HINT: &str = "; if this store issued it, `kvs token create` on a node's machine makes a new one, with \
                                   `--root` or `--user NAME`";
+
+/// Whether the client adds advice of its own to a rejection of its token. A command has only one token.
+static HAS_TOKEN_ADVICE: AtomicBool = AtomicBool::new(false);
+
+pub(crate) fn note_token_advice(has_advice: bool) {
+    HAS_TOKEN_ADVICE.store(has_advice, Ordering::Relaxed);
+}
 
 /// Why a command ends without success.
 #[derive(Debug)]
@@ -132,7 +140,7 @@ fn of_request(reason: String, error: &ClientError) -> Failure {
         ClientError::Connect { .. } => {
             "; is a node running there? `kvs status` shows yours, `kvs start` starts one".to_owned()
         }
-        ClientError::Problem(problem) if problem.detail.ends_with(Secret::TOKEN_ADVICE) => {
+        error if error.status() == Some(401) && HAS_TOKEN_ADVICE.load(Ordering::Relaxed) => {
             String::new()
         }
         error if error.code() == Some(ErrorCode::TokenExpired) => EXPIRED_TOKEN_HINT.to_owned(),

@@ -255,7 +255,9 @@ impl Remote {
             Address::Url(url) => url,
         };
         let client = connect(url, token.as_deref(), &self.tls(environment)?, READ_TIMEOUT)?;
-        Ok(client.with_token_advice(self.token_advice()))
+        let advice = self.token_advice();
+        crate::failure::note_token_advice(advice.is_some());
+        Ok(client.with_token_advice(advice))
     }
 }
 

@@ -78,7 +78,7 @@ pub enum SettingsError {
 }
 
 impl SettingsError {
-    /// The token file, if the error is that it has no text. Another program may be about to write it.
+    /// The token file, if the error is that it has no text. [`Setting::token_or_empty`] accepts such a file.
     pub fn empty_file(&self) -> Option<&Path> {
         match self {
             Self::File { path, fault } if fault == EMPTY => Some(path),

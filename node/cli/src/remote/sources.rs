@@ -68,16 +68,14 @@ impl Remote {
     }
 
     pub(super) fn token(&self, environment: &Environment) -> Result<Option<String>, Failure> {
-        match self.read_token(environment) {
-            // The node may need no token, and a command that follows keys waits for one.
-            Err(error) if error.empty_file().is_some() => Ok(Some(String::new())),
-            token => Ok(token?),
-        }
+        Ok(self.read_token(environment)?)
     }
 
     /// The file of the token, if that has no text yet.
     pub(crate) fn empty_token_file(&self, environment: &Environment) -> Option<PathBuf> {
-        self.read_token(environment).err()?.empty_file().map(Path::to_owned)
+        self.read_token(environment).ok()?.filter(String::is_empty)?;
+        let token = self.sources.token.lock().unwrap_or_else(PoisonError::into_inner);
+        token.as_ref()?.file().or(self.given_token(environment).1).map(Path::to_owned)
     }
 
     /// What to do if a node rejects the last result of [`Self::token`].
@@ -115,7 +113,8 @@ impl Remote {
             return Ok(Some(text.to_owned()));
         }
         let secret = self.secret(environment).filter(|_| self.cert_file(environment).is_none());
-        current(&self.sources.token, || Setting::token(file, secret))
+        // The node may need no token, and a command that follows keys waits for one.
+        current(&self.sources.token, || Setting::token_or_empty(file, secret))
     }
 
     /// Options take precedence over variables, and an own node needs no token.

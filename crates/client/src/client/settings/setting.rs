@@ -38,6 +38,18 @@ impl Setting<String> {
         Self::new("token", parse_token).open(file, secret, secret::TOKEN)
     }
 
+    /// As [`Self::token`], but while the file has no text, the token is empty. Another program may be about to write it.
+    pub fn token_or_empty(
+        file: Option<&Path>,
+        secret: Option<&Secret>,
+    ) -> Result<Self, SettingsError> {
+        let parse =
+            |text: &str| if text.is_empty() { Ok(String::new()) } else { parse_token(text) };
+        let opened = Self::new("token", parse).open(file, secret, secret::TOKEN)?;
+        // A file that becomes empty later is being replaced, and keeps its last token.
+        Ok(Self { parse: parse_token, ..opened })
+    }
+
     /// The advice for [`Client::with_token_advice`](crate::Client::with_token_advice).
     pub fn advice(&self) -> Option<&'static str> {
         self.is_from_variable.then_some(Secret::TOKEN_ADVICE)
@@ -65,6 +77,11 @@ impl<T> Setting<T> {
     /// `None` while neither a file nor a variable has provided it.
     pub const fn value(&self) -> Option<&T> {
         self.value.as_ref()
+    }
+
+    /// The file that it follows.
+    pub fn file(&self) -> Option<&Path> {
+        self.file.as_deref()
     }
 
     /// Reads the file again, and returns whether the value has changed. While the file is missing or invalid, as during its
