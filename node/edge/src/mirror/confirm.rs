@@ -1,9 +1,10 @@
 //! Confirms to the hub the [deployments](crate::delivery) that the edge has stored.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{Host, Mirror};
-use crate::delivery::{Announcement, Confirmation, Deployed};
+use crate::delivery::{Announcement, Confirmation};
 use crate::overlap;
 use crate::status::{CopyState, Direction};
 
@@ -16,6 +17,8 @@ pub(super) struct Stored {
     announcement: Announcement,
     /// Requests carry the confirmation until one is answered after this uptime.
     repeat_until: Option<Duration>,
+    /// The pulled prefixes that have been current since the start.
+    verified: BTreeSet<String>,
 }
 
 impl Stored {
@@ -42,7 +45,8 @@ impl<H: Host> Mirror<H> {
     pub(super) fn confirmation(&self) -> Option<Confirmation> {
         self.stored.repeat_until.filter(|_| !self.state.is_partial)?;
         let announced = self.stored.announcement.deployments.iter();
-        let deployments: Vec<_> = announced.filter(|it| self.has_all_of(it)).cloned().collect();
+        let deployments: Vec<_> =
+            announced.filter(|it| self.has_all_of(&it.prefix)).cloned().collect();
         let confirmation = Confirmation {
             machine: self.reported.as_ref()?.machine.clone(),
             joined: self.state.contact?.joined,
@@ -51,12 +55,25 @@ impl<H: Host> Mirror<H> {
         (!confirmation.deployments.is_empty()).then_some(confirmation)
     }
 
+    /// Follows each whole answer that was written.
+    pub(super) fn note_current(&mut self) {
+        let mut current = self.unverified();
+        current.retain(|prefix| self.has_all_of(prefix));
+        self.stored.verified.extend(current);
+    }
+
+    /// See [`Profile::unverified`](crate::message::Profile::unverified).
+    pub(super) fn unverified(&self) -> Vec<String> {
+        let pulled = self.state.status.in_direction(Direction::Pull).map(|at| &at.prefix);
+        pulled.filter(|prefix| !self.stored.verified.contains(*prefix)).cloned().collect()
+    }
+
     /// An answer can be whole while a prefix is paused, or has no first copy.
-    fn has_all_of(&self, deployment: &Deployed) -> bool {
+    fn has_all_of(&self, prefix: &str) -> bool {
         let prefixes = self.state.status.prefixes.iter().zip(&self.phases);
         prefixes
             .filter(|(at, _)| at.direction == Direction::Pull)
-            .filter(|(at, _)| overlap(&at.prefix, &deployment.prefix))
+            .filter(|(at, _)| overlap(&at.prefix, prefix))
             .all(|(at, phase)| {
                 at.state == CopyState::Copied && !phase.has_gap() && !phase.is_unwritten()
             })

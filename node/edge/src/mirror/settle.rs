@@ -86,7 +86,13 @@ impl<H: Host> Mirror<H> {
         let obstacle = match settlement {
             // An older hub proves nothing, so there is nothing to wait for.
             None => return self.write_whole().await.map(|_| false),
-            Some(Settlement::Whole) if !self.has_gap() => return self.write_whole().await,
+            Some(Settlement::Whole) if !self.has_gap() => {
+                let is_current = self.write_whole().await?;
+                if is_current {
+                    self.note_current();
+                }
+                return Ok(is_current);
+            }
             Some(Settlement::Whole) => None,
             Some(Settlement::Behind) => self.held.buffer.is_outpaced().then_some(OUTPACED),
             Some(Settlement::Unproven) => Some(UNPROVEN),

@@ -324,3 +324,36 @@ async fn a_clone_that_only_pulls_is_reported_and_does_not_confirm_for_its_origin
     hub.clock.pass(12 * 60_000);
     until_confirmed(&hub.root, &[("shop", Some("d-1"))]).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_edge_that_went_back_to_a_snapshot_loses_its_confirmation_while_it_cannot_catch_up() {
+    let hub = Hub::start("").await;
+    let (home, edge) = hub.shop("").await;
+    edge.stop().await;
+    let (data, snapshot) = (home.data(), home.data().with_extension("snapshot"));
+    assert!(
+        std::process::Command::new("cp")
+            .arg("-a")
+            .args([&data, &snapshot])
+            .status()
+            .unwrap()
+            .success()
+    );
+    let edge = home.start_ready().await;
+    deploy(&hub.root, "d-1", vec![put("a", "2")]).await;
+    until_confirmed(&hub.root, &[("shop", Some("d-1"))]).await;
+    edge.stop().await;
+    fs::remove_dir_all(&data).unwrap();
+    fs::rename(&snapshot, &data).unwrap();
+
+    hub.proxy.cut();
+    let disk = Disk::of(&home);
+    let edge = disk.connect(&home).start_ready().await;
+    disk.inject(DiskFault::Full);
+    edge.wait_for_problem("disk-full").await;
+    hub.proxy.repair();
+    until_confirmed(&hub.root, &[("shop", None)]).await;
+    disk.heal();
+    until_confirmed(&hub.root, &[("shop", Some("d-1"))]).await;
+    edge.wait_for_value("catalog/a", "2").await;
+}

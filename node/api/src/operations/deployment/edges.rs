@@ -25,7 +25,9 @@ pub(super) fn deliveries(
             return;
         }
         // An edge that has changed nodes is in the receipts of both.
-        let tag = edge.tag().filter(|_| edge.clone_error().is_none());
+        let tag = edge
+            .tag()
+            .filter(|_| edge.clone_error().is_none() && !is_unverified(&edge, prefix.as_str()));
         let ids = || tag.into_iter().flat_map(|tag| deployed.confirmed_by(tag, &members));
         let delivered = ids().any(|id| sufficient.contains(id));
         let newest = ids().min_by_key(|id| ages.get(id).copied().unwrap_or(usize::MAX));
@@ -40,6 +42,12 @@ pub(super) fn deliveries(
         });
     });
     edges
+}
+
+/// Whether the edge may have started from a snapshot that lacks what it has confirmed.
+fn is_unverified(edge: &ListedEdge<'_>, prefix: &str) -> bool {
+    let profile = edge.last.and_then(|last| last.report.profile.as_ref());
+    profile.is_some_and(|profile| profile.unverified.iter().any(|pulled| overlap(pulled, prefix)))
 }
 
 /// It never quotes the edge's error, which can name keys, and needs `admin:cluster:read`.

@@ -178,7 +178,7 @@ fn shorten(edge: &InvitedCaller<'_>, report: &mut Report) {
         text.truncate(text.floor_char_boundary(MAX_TEXT));
     }
     let size = |json: serde_json::Result<Vec<u8>>| json.map_or(0, |json| json.len());
-    // Paused prefixes are listed twice.
-    let limit = || MAX_PROFILE_BYTES + 2 * size(serde_json::to_vec(&*edge.terms));
+    // A prefix can also be listed as paused and as unverified.
+    let limit = || MAX_PROFILE_BYTES + 3 * size(serde_json::to_vec(&*edge.terms));
     report.profile.take_if(|profile| size(serde_json::to_vec(profile)) > limit());
 }
