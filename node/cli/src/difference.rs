@@ -146,7 +146,11 @@ pub fn has_secret(key: &str, value: &Value) -> bool {
         json.is_some_and(|json| Node::parse(&json).has_secret())
             || !is_json && text(value).is_some_and(|text| hides(text, reveal))
     };
-    is_suspect(key.as_bytes()) && looks_secret(key) || is_suspect(value.as_bytes()) && in_value()
+    is_named_secret(key) || is_suspect(value.as_bytes()) && in_value()
+}
+
+pub(crate) fn is_named_secret(key: &str) -> bool {
+    is_suspect(key.as_bytes()) && looks_secret(key)
 }
 
 /// The beginning of a value in a list. Unlike in a [`summary`], one without secrets is shown as it was written.

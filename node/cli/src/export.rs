@@ -20,7 +20,6 @@ use serde::Serialize;
 use uuid::Uuid;
 
 use self::folder::Folder;
-use crate::difference::has_secret;
 use crate::failure::FAILED;
 use crate::format::{self, counted};
 use crate::past::{self, Time};
@@ -115,6 +114,7 @@ impl Export {
             _ => client.subtree_all(&self.prefix, options),
         };
         let (mut left_out, mut reduced) = (0, 0_u64);
+        let mut search = exposure::Search::default();
         let mut open_path = self.output.as_deref().filter(|path| exposure::is_open(path));
         while let Some(item) = items.try_next().await? {
             let item = match self.format {
@@ -129,7 +129,7 @@ impl Export {
                 left_out += 1;
             } else {
                 progress.inc(1);
-                if let Some(path) = open_path.take_if(|_| has_secret(&item.key, &item.value)) {
+                if let Some(path) = open_path.take_if(|_| search.finds(&item.key, &item.value)) {
                     progress.suspend(|| {
                         exposure::warn(
                             path,

@@ -43,8 +43,8 @@ pub(super) struct Sender {
     client: Client,
     /// What would change, until it is printed.
     changes: Vec<String>,
-    /// The node's limit for the bytes of a batch, with the refusal that named it.
-    limit: Option<(usize, Box<Problem>)>,
+    /// The smallest request with one value that was refused as too large.
+    too_large: Option<(usize, Box<Problem>)>,
     journal: Journal,
     mode: Mode,
     progress: Progress,
@@ -75,7 +75,7 @@ impl Sender {
             expiry_warning: None,
             client,
             changes,
-            limit: None,
+            too_large: None,
             journal,
             mode,
             progress,
@@ -116,7 +116,6 @@ impl Sender {
                     for queued in &batch {
                         self.add_error(queued, &error.to_string());
                     }
-                    self.limit = batch_limit(error).or_else(|| self.limit.take());
                 }
                 Err(error) => return Err(interrupted(&batch, &error)),
             }
@@ -176,12 +175,7 @@ impl Sender {
         if !unconfirmed.is_empty() && !self.mode.dry_run {
             self.client.batch(unconfirmed).await?;
         }
-        self.check_limit(&writes)?;
-        let outcomes = match self.mode.dry_run {
-            _ if writes.is_empty() => Vec::new(),
-            true => self.check(writes).await?,
-            false => self.write(writes).await?,
-        };
+        let outcomes = self.submit(writes).await?;
         self.counts = counts;
         if !self.mode.dry_run && self.expiry_warning.is_none() {
             let stored = written
@@ -214,16 +208,24 @@ impl Sender {
 
     /// Repeats a refusal instead of sending another value that cannot fit. The connection of a refused request keeps its
     /// body for seconds, so many of them would add up.
-    fn check_limit(&self, writes: &[Write]) -> Result<(), ClientError> {
-        let (Some((limit, problem)), [write]) = (&self.limit, writes) else { return Ok(()) };
-        let length = match &write.value {
-            Value::Json(json) => json.get().len(),
-            Value::Bytes { data, .. } => data.len() * 4 / 3,
-        };
-        if length > *limit && !write.has_flags() {
+    async fn submit(&mut self, writes: Vec<Write>) -> Result<Vec<BatchOutcome>, ClientError> {
+        let size = size_of_single(&writes);
+        if let Some((refused, problem)) = &self.too_large
+            && size >= Some(*refused)
+        {
             return Err(ClientError::Problem(problem.clone()));
         }
-        Ok(())
+        let outcomes = match self.mode.dry_run {
+            _ if writes.is_empty() => Ok(Vec::new()),
+            true => self.check(writes).await,
+            false => self.write(writes).await,
+        };
+        if let (Some(size), Err(ClientError::Problem(problem))) = (size, &outcomes)
+            && problem.status == 413
+        {
+            self.too_large = Some((size, problem.clone()));
+        }
+        outcomes
     }
 
     /// Asks the node which writes it would refuse. Returns nothing if it is too old for that, or if the caller may only
@@ -364,12 +366,14 @@ fn is_too_large(error: &ClientError) -> bool {
     matches!(error.status(), Some(413 | 422))
 }
 
-/// Nodes name the limit only in the text of their refusal.
-fn batch_limit(error: ClientError) -> Option<(usize, Box<Problem>)> {
-    let ClientError::Problem(problem) = error else { return None };
-    let (limit, _) =
-        problem.detail.strip_prefix("the batch has more than ")?.split_once(" bytes")?;
-    Some((limit.parse().ok()?, problem))
+/// About the size of a request with these writes, if it has only one.
+fn size_of_single(writes: &[Write]) -> Option<usize> {
+    let [write] = writes else { return None };
+    let value = match &write.value {
+        Value::Json(json) => json.get().len(),
+        Value::Bytes { data, .. } => data.len() * 4 / 3,
+    };
+    (!write.has_flags()).then_some(write.key.len() + value)
 }
 
 /// A value to write.
