@@ -26,7 +26,7 @@ use kvs_cli::{
     CommandResult, RunBlocking as _, accounts, background, bench, config, conflicts, copy, delete,
     deploy, diff, edit, env, erase, export, failure, get, grep, history, import, list, member,
     metadata, output, put, render, retention, rollback, schema, session, site, status, systemd,
-    token, ui, watch,
+    token, ui, usage, watch,
 };
 use kvs_system::config::Environment;
 
@@ -83,6 +83,7 @@ enum Command {
     Tree(list::Tree),
     #[command(alias = "search")]
     Grep(grep::Grep),
+    Du(usage::Du),
     #[command(aliases = ["follow", "tail"])]
     Watch(watch::Watch),
     Env(env::Env),
@@ -98,6 +99,7 @@ enum Command {
     Rollback(rollback::Rollback),
     Retention(retention::Retentions),
     Erase(erase::Erase),
+    Quota(usage::Quotas),
     Schema(schema::Schemas),
     #[command(visible_alias = "info", aliases = ["show", "metadata"])]
     Stat(metadata::Stat),
@@ -189,6 +191,8 @@ impl Command {
             Self::Ui(ui) => ui.run_blocking(&environment),
             Self::Erase(erase) => erase.run_blocking(&environment),
             Self::History(history) => history.run_blocking(&environment),
+            Self::Du(du) => du.run_blocking(&environment),
+            Self::Quota(quotas) => quotas.run_blocking(&environment),
             Self::Grep(grep) => grep.run_blocking(&environment),
             Self::Diff(diff) => diff.run_blocking(&environment),
             Self::Conflicts(conflicts) => conflicts.run_blocking(&environment),

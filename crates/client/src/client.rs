@@ -34,6 +34,7 @@ mod schemas;
 mod servers;
 mod session;
 pub(crate) mod settings;
+mod usage;
 pub(crate) mod values;
 pub(crate) mod watch;
 

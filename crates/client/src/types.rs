@@ -27,6 +27,7 @@ mod schema;
 mod site;
 mod state;
 mod transfer;
+mod usage;
 mod validation;
 mod value;
 
@@ -95,4 +96,5 @@ pub mod full {
     pub use super::state::{
         Departure, HealthMode, Liveness, Membership, Phase, SiteConnection, StreamState,
     };
+    pub use super::usage::{PrefixUsage, Quota, QuotaRequest, UsageReport, VERSION_BYTES};
 }

@@ -6,6 +6,7 @@
 //! | `write` | the one path by which values change: permissions, schemas, the session's context, retries |
 //! | `scopes`, `key_access`, `denial`, `explain` | decide and explain what a caller may do, and record refusals in the audit log |
 //! | `acks`, `session`, `rate_limit` | wait for other nodes, and keep what a client knows and how much it has asked for |
+//! | `room` | keeps responses within the memory that they share |
 //! | `values`, `metadata`, `history`, `erasure`, `rules`, `schemas` | read and change single records |
 //! | `transfer`, `delete`, `rollback`, `import`, `merge` | work on many keys: copies and moves, deletes, rollbacks, files, other stores |
 //! | `deployment` | writes, lists and reverts deployments, and reports their delivery |
@@ -31,6 +32,7 @@ pub(crate) mod merge;
 pub(crate) mod metadata;
 pub(crate) mod rate_limit;
 pub(crate) mod rollback;
+pub(crate) mod room;
 pub(crate) mod rules;
 pub(crate) mod schemas;
 pub(crate) mod scopes;
@@ -54,6 +56,7 @@ pub use self::denial::Denial;
 use self::denial::DeniedRequest;
 pub use self::error::Error;
 pub use self::rate_limit::TooManyRequests;
+use self::room::Room;
 use self::session::SessionState;
 
 /// On whose behalf an operation runs, and on which node.
@@ -70,6 +73,15 @@ impl Context {
         self.node.database()
     }
 
+    /// The memory for a response of up to `limits.answer_size`.
+    pub(crate) fn room(&self) -> Room {
+        Room::new(
+            self.database(),
+            self.caller.subject(),
+            self.database().settings().limits.answer_size.as_len(),
+        )
+    }
+
     /// Runs longer reads on one snapshot, in a thread that may block. What they show becomes part of the
     /// client's session.
     pub async fn view<T: Send + 'static>(
@@ -77,6 +89,20 @@ impl Context {
         read: impl FnOnce(&View<'_>) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, ReadError> {
         self.view_as(&self.caller, read).await
+    }
+
+    /// As [`Self::view`], for the body of a response that may be large. `read` may be called [several times](Room::fill).
+    pub(crate) async fn view_within<T: Send + 'static>(
+        &self,
+        room: &Room,
+        read: impl Fn(&View<'_>, &Room) -> Result<T, StoreError> + Send + Sync + 'static,
+    ) -> Result<T, Error> {
+        let read = Arc::new(read);
+        let attempt = |room| {
+            let read = read.clone();
+            async move { Ok(self.view(move |view| read(view, &room)).await?) }
+        };
+        room.fill(attempt).await
     }
 
     /// As [`Self::view`], for the values in a range of rows. A short one is read from memory. `read` may be called twice.

@@ -42,5 +42,6 @@ run_blocking! {
     export::Export, get::Get, grep::Grep, history::History, history::Restore, import::Import, list::Ls,
     list::Tree, member::Members, metadata::Chmod, metadata::Chown, metadata::Explain,
     metadata::Stat, put::Put, render::Render, retention::Retentions, rollback::Rollback,
-    schema::Schemas, site::Sites, status::Status, token::Tokens, ui::Ui, watch::Watch,
+    schema::Schemas, site::Sites, status::Status, token::Tokens, ui::Ui, usage::Du, usage::Quotas,
+    watch::Watch,
 }

@@ -234,7 +234,7 @@ impl Apply {
         let writer = Writer { client: &client, remote, options: self.wait };
         let (commit, check) = (target.commit.as_deref(), check.as_ref());
         Interruption::during(async |interruption| {
-            Rollout { writer, plans, message, commit, check, interruption }.run().await
+            Box::pin(Rollout { writer, plans, message, commit, check, interruption }.run()).await
         })
         .await?;
         if self.yes {

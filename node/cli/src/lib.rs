@@ -37,6 +37,7 @@ pub mod put;
 pub mod retention;
 pub mod rollback;
 pub mod schema;
+pub mod usage;
 pub mod watch;
 
 pub mod deploy;

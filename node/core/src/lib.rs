@@ -44,6 +44,7 @@ pub mod format;
 pub mod members;
 pub mod merge;
 pub mod past;
+pub mod quota;
 pub mod rate_limit;
 pub mod reconciliation;
 pub mod record_kind;

@@ -11,7 +11,7 @@ pub enum RecordKind {
     /// A token or a signing key.
     Credential,
     Revocation,
-    /// A schema or a retention period.
+    /// A schema, a retention period or a quota.
     Rule,
     /// What the administrators of a hub have decided about an edge.
     Edge,
@@ -99,7 +99,7 @@ impl RecordKind {
             ["users" | "groups" | "memberships", ..] => Self::Account,
             ["tokens" | "keys", ..] => Self::Credential,
             ["revoked", ..] => Self::Revocation,
-            ["schemas" | "retention", ..] => Self::Rule,
+            ["schemas" | "retention" | "quotas", ..] => Self::Rule,
             ["edges", "authorities", _] => Self::EdgeAuthority,
             ["edges", user, ""] if user != "own" => Self::Edge,
             ["edges", _, "enrolment"] => Self::Enrolment,

@@ -12,6 +12,7 @@ use crate::version::{Body, Version};
 pub enum RuleKind {
     Retention,
     Schema,
+    Quota,
 }
 
 impl RuleKind {
@@ -19,12 +20,13 @@ impl RuleKind {
         match self {
             Self::Retention => "_system/retention",
             Self::Schema => "_system/schemas",
+            Self::Quota => "_system/quotas",
         }
     }
 
     /// The kind of rule that a system record has.
     pub fn of(key: &Key) -> Option<Self> {
-        [Self::Retention, Self::Schema]
+        [Self::Retention, Self::Schema, Self::Quota]
             .into_iter()
             .find(|kind| key.as_str().starts_with(kind.folder()))
     }

@@ -138,11 +138,16 @@ impl Authenticator {
             .filter_map(|(key, version)| Some((AccountPath::parse(key)?, key, version)));
         let Some(first) = records.next() else { return };
         let mut directory = self.directory.write().unwrap_or_else(PoisonError::into_inner);
+        let mut concerns_rights = false;
         for (path, key, version) in std::iter::once(first).chain(records) {
+            // A token is valid by its signature, and ends by a revocation. Its record is only for lists.
+            concerns_rights |= !matches!(path, AccountPath::Token(_));
             apply(&mut directory, &path, key, version);
         }
         drop(directory);
-        self.generation.send_modify(|generation| *generation += 1);
+        if concerns_rights {
+            self.generation.send_modify(|generation| *generation += 1);
+        }
     }
 
     /// Locks the directory for reading. Do not hold the guard across an `await`.
@@ -150,7 +155,7 @@ impl Authenticator {
         self.directory.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns a receiver that is notified of changes.
+    /// Returns a receiver that is notified of changes that can concern the rights of a caller.
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.generation.subscribe()
     }

@@ -8,11 +8,13 @@ mod disk_monitor;
 pub mod edges;
 mod lifecycle;
 mod open;
+mod pools;
 mod read;
 mod readers;
 pub mod schemas;
 mod short_lists;
 mod tasks;
+mod usage;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,11 +23,13 @@ use std::time::{Duration, Instant};
 use kvs_config::Settings;
 use kvs_core::audit::Subject;
 use kvs_core::engine::{Cause, StartOver};
+use kvs_core::quota::Usage;
 use kvs_core::timekeeper::Now;
 use kvs_core::{Format, Timestamp, UnixMillis};
 use kvs_storage::clock::NodeClock;
 use kvs_storage::digest::Digest;
 use kvs_storage::local::{self, Identity, LogEpochs};
+use kvs_storage::quotas::Quotas;
 use kvs_storage::records::{KeyLists, MetaKeys};
 use kvs_storage::store::{Flush, Store};
 use kvs_storage::writer::{AtomicResult, RecentWrites, SubmitError, Write, WriteResult, Writer};
@@ -45,6 +49,7 @@ pub use self::attempts::{Attempts, Contended};
 pub use self::disk_monitor::DiskState;
 pub use self::lifecycle::Lifecycle;
 pub use self::open::{Opened, StartDatabaseError};
+pub use self::pools::Pools;
 pub use self::read::ReadError;
 pub(crate) use self::tasks::purge_without_cluster;
 
@@ -55,6 +60,9 @@ pub struct Database {
     row_readers: Readers,
     /// Apart from those of rows, so that long lists do not delay the reads of single keys.
     list_readers: Readers,
+    pools: Pools,
+    quotas: Arc<Quotas>,
+    largest_prefix: watch::Sender<Option<(String, Usage)>>,
     writer: Writer,
     locks: RecordLocks,
     digest: Arc<Digest>,
@@ -273,6 +281,14 @@ impl Database {
 
     pub fn deployments(&self) -> &Deployments {
         &self.deployments
+    }
+
+    pub const fn pools(&self) -> &Pools {
+        &self.pools
+    }
+
+    pub fn quotas(&self) -> &Quotas {
+        &self.quotas
     }
 
     pub fn schemas(&self) -> &Schemas {

@@ -7,7 +7,10 @@ const GROUPS: [(&str, &[&str]); 9] = [
     ("Run a node", &["start", "stop", "restart", "reload", "status", "run"]),
     (
         "Read and write keys",
-        &["get", "put", "edit", "delete", "cp", "mv", "ls", "tree", "grep", "stat", "watch", "ui"],
+        &[
+            "get", "put", "edit", "delete", "cp", "mv", "ls", "tree", "grep", "du", "stat",
+            "watch", "ui",
+        ],
     ),
     ("Deploy configuration", &["plan", "apply", "deployment"]),
     (
@@ -15,7 +18,7 @@ const GROUPS: [(&str, &[&str]); 9] = [
         &["schema", "history", "diff", "restore", "rollback", "retention", "conflicts", "erase"],
     ),
     ("Pass keys to programs", &["env", "render"]),
-    ("Control access", &["user", "group", "token", "chmod", "chown", "explain", "audit"]),
+    ("Control access", &["user", "group", "token", "chmod", "chown", "explain", "quota", "audit"]),
     ("Move and back up data", &["export", "import", "backup"]),
     ("Operate a cluster", &["cluster", "member", "site", "edge", "clock"]),
     ("Set up a machine", &["config", "systemd", "completions", "bench"]),

@@ -10,8 +10,11 @@ pub mod digest;
 pub mod erased;
 pub mod local;
 pub mod note;
+pub mod pool;
+pub mod quotas;
 pub mod records;
 pub mod store;
+pub mod usage;
 pub mod writer;
 
 pub mod mount_check;

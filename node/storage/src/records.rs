@@ -26,6 +26,7 @@ mod search;
 mod subtree;
 mod text_prefix;
 mod timeline;
+mod usage;
 mod withdrawn;
 
 use std::cell::RefCell;
@@ -56,6 +57,7 @@ pub use past_store::Gaps;
 pub use recent::Recent;
 pub use search::SearchPosition;
 pub use text_prefix::range_of_prefix;
+pub use usage::UsageByChild;
 pub use withdrawn::withdrawal;
 
 use crate::caller::Caller;

@@ -1,6 +1,7 @@
 //! The only thread that writes versions. It commits the writes that wait as one group: one batch, one flush.
 
 mod apply;
+mod backlog;
 mod pacing;
 mod recent;
 mod worker;
@@ -29,6 +30,7 @@ use crate::audit_log::AuditEvent;
 use crate::clock::NodeClock;
 use crate::digest::Digest;
 use crate::local::InitialState;
+use crate::pool::Pool;
 use crate::store::{Batch, Flush, OwnedRow, Store, StoreError};
 
 /// When a write is acknowledged.
@@ -82,8 +84,8 @@ pub struct WriterMetrics {
 #[derive(Clone, Debug)]
 pub struct Writer {
     queue: Sender<Request>,
-    /// Limit for the size of the clients' writes that wait.
-    queue_bytes: usize,
+    /// The bytes of the clients' writes that may wait.
+    queue_bytes: Pool,
     pacer: Arc<Pacer>,
     /// How clients' writes are flushed.
     flush: Flush,
@@ -125,8 +127,8 @@ pub struct WriterParts {
     pub applier: Applier,
     pub clock: Arc<NodeClock>,
     pub durability: Durability,
-    /// Limit for the size of the clients' writes that wait.
-    pub queue_bytes: usize,
+    /// The bytes of the clients' writes that may wait.
+    pub queue_bytes: Pool,
 }
 
 /// Starts the thread.
@@ -137,7 +139,7 @@ pub fn start(parts: WriterParts) -> std::io::Result<(Writer, WriterThread)> {
     let (committed, committed_seen) = watch::channel(parts.applier.last_sequence());
     let writer = Writer {
         queue: queue.clone(),
-        queue_bytes: parts.queue_bytes,
+        queue_bytes: parts.queue_bytes.clone(),
         pacer: pacer.clone(),
         flush: match parts.durability {
             Durability::Sync => Flush::Synced,
@@ -217,7 +219,7 @@ impl Writer {
             Submission { local_rows, ..Submission::new(Subject::Node, versions, flush) };
         // There is no limit, so that clients that fill the queue do not block replication. It has one thread, which
         // sends one message at a time.
-        let response = self.enqueue(submission, usize::MAX, Request::Write)?;
+        let response = self.enqueue(submission, Request::Write)?;
         Ok(response.blocking_recv().map_err(|_stopped| SubmitError::Stopping)??)
     }
 
@@ -273,7 +275,7 @@ impl Writer {
         flush: Flush,
     ) -> Result<oneshot::Receiver<WriteReply>, SubmitError> {
         let submission = Submission { events, ..Submission::new(Subject::Node, Vec::new(), flush) };
-        self.enqueue(submission, self.queue_bytes, Request::Write)
+        self.enqueue(self.admit(submission)?, Request::Write)
     }
 
     /// Writes rows that do not belong to versions. Blocks.
@@ -291,22 +293,25 @@ impl Writer {
         if *closed {
             return Err(SubmitError::Leaving);
         }
-        self.enqueue(Submission::new(author, writes, self.flush), self.queue_bytes, request)
+        self.enqueue(self.admit(Submission::new(author, writes, self.flush))?, request)
+    }
+
+    fn admit(&self, submission: Submission) -> Result<Submission, SubmitError> {
+        let place = self
+            .queue_bytes
+            .try_take(submission.author, submission.bytes())
+            .ok_or(SubmitError::QueueFull)?;
+        Ok(Submission { place: Some(place), ..submission })
     }
 
     fn enqueue<T>(
         &self,
         submission: Submission,
-        limit: usize,
+
         request: impl FnOnce(Submission, oneshot::Sender<T>) -> Request,
     ) -> Result<oneshot::Receiver<T>, SubmitError> {
         let bytes = submission.bytes();
-        let waiting = self.metrics.waiting_bytes.fetch_add(bytes, Ordering::AcqRel);
-        // An empty queue takes any submission, or a large one could never be written.
-        if waiting > 0 && waiting.saturating_add(bytes) > limit {
-            self.metrics.waiting_bytes.fetch_sub(bytes, Ordering::AcqRel);
-            return Err(SubmitError::QueueFull);
-        }
+        self.metrics.waiting_bytes.fetch_add(bytes, Ordering::AcqRel);
         let (reply, response) = oneshot::channel();
         let queued = self.pacer.submit(bytes, || self.send(request(submission, reply)));
         queued.inspect_err(|_stopping| {

@@ -1,4 +1,4 @@
-//! Times and arguments as text, for the messages of both a node and the commands.
+//! Times, sizes and arguments as text, for the messages of both a node and the commands.
 
 use jiff::Timestamp;
 
@@ -20,6 +20,16 @@ pub fn duration(seconds: u64) -> String {
         (0, ..) => format!("{hours}h {}m", minutes % 60),
         _ => format!("{days}d {}h", hours % 24),
     }
+}
+
+/// A number of bytes in its largest unit, rounded down to one decimal.
+pub fn size(bytes: u64) -> String {
+    let units = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")];
+    let Some((shift, unit)) = units.into_iter().find(|(shift, _)| bytes >> shift > 0) else {
+        return format!("{bytes} B");
+    };
+    let tenths = (u128::from(bytes) * 10) >> shift;
+    format!("{}.{} {unit}", tenths / 10, tenths % 10)
 }
 
 /// A word for a shell, in quotes if it needs them.

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use hyper::rt::Executor;
 use kvs_config::{AdvertiseAddress, Settings};
+use rustix::io::Errno;
 use thiserror::Error;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio_util::sync::CancellationToken;
@@ -125,6 +126,9 @@ pub async fn accept_until(
             }
             Err(error) if of_one_connection(&error) => {}
             Err(error) => {
+                if matches!(Errno::from_io_error(&error), Some(Errno::MFILE | Errno::NFILE)) {
+                    crate::open_files::OpenFiles::note_shortage();
+                }
                 if !std::mem::replace(&mut failing, true) {
                     tracing::warn!(%error, "connections cannot be accepted; trying again");
                 }

@@ -56,6 +56,11 @@ pub fn allow_huge_pages(is_allowed: bool) {
     }
 }
 
+/// The limit of `ulimit -v`, if there is one.
+pub fn address_space() -> Option<u64> {
+    rustix::process::getrlimit(rustix::process::Resource::As).current
+}
+
 /// The resident memory of this process, where the system reports it.
 pub fn resident_bytes() -> Option<u64> {
     parse_size(&fs::read_to_string("/proc/self/status").ok()?, "VmRSS:")

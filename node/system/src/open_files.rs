@@ -2,6 +2,9 @@
 //!
 //! Where the limit is low, clients are refused first: RocksDB fails if it cannot open a file.
 
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// Below this limit a node logs a warning: a few hundred clients and some 8 GB of data reach it.
@@ -10,6 +13,11 @@ const FEW: u64 = 1_024;
 const OTHERS: u64 = 64;
 /// RocksDB's own bounds of `max_open_files`; the upper one is for 64 TB of tables.
 const TABLES: std::ops::RangeInclusive<u64> = 20..=1 << 20;
+
+/// For how long a shortage is reported.
+const REPORTED_FOR: Duration = Duration::from_mins(5);
+
+static LAST_SHORTAGE: Mutex<Option<Instant>> = Mutex::new(None);
 
 /// The number of file descriptors that this process may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,8 +58,30 @@ impl OpenFiles {
     /// Whether a client's connection with this descriptor leaves enough for two stores and the rest. The
     /// system gives out the lowest number that is free, so at least as many are in use.
     pub fn admits_client(self, descriptor: i32) -> bool {
-        let most = self.limit.saturating_sub(self.limit / 4 + OTHERS);
-        u64::try_from(descriptor).is_ok_and(|descriptor| descriptor < most)
+        usize::try_from(descriptor).is_ok_and(|descriptor| descriptor < self.clients())
+    }
+
+    /// Notes that a connection was not accepted for lack of descriptors.
+    pub fn note_shortage() {
+        *LAST_SHORTAGE.lock().unwrap_or_else(PoisonError::into_inner) =
+            Some(crate::time::monotonic());
+    }
+
+    /// Whether that has happened lately.
+    pub fn were_short() -> bool {
+        LAST_SHORTAGE
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .is_some_and(|at| at.elapsed() < REPORTED_FOR)
+    }
+
+    /// The most connections of clients.
+    pub fn clients(self) -> usize {
+        self.limit.saturating_sub(self.limit / 4 + OTHERS).try_into().unwrap_or(usize::MAX)
+    }
+
+    pub const fn limit(self) -> u64 {
+        self.limit
     }
 }
 

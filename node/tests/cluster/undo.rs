@@ -135,3 +135,27 @@ async fn a_violation_that_another_node_has_accepted_is_replicated_and_listed() {
         );
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_quota_reaches_every_node_and_never_refuses_replication() {
+    let site = Site::new();
+    let homes = site.cluster::<2>("");
+    let [first, second] = homes.each_ref().map(Home::start);
+    all_connected(&[&first, &second]).await;
+    first.put("shop/a", "1").await;
+    second.wait_for_value("shop/a", "1").await;
+    homes[0].run("quota set shop --keys 1".split(' '));
+    second.wait_for_problem("quota-nearly-reached").await;
+    assert_eq!(
+        problem(second.client().put("shop/b", json("1")).await),
+        Some((409, "quota-exceeded".into()))
+    );
+    second.stop().await;
+
+    homes[0].run("quota set shop --keys 2".split(' '));
+    first.put("shop/b", "2").await;
+    homes[0].run("quota set shop --keys 1".split(' '));
+    let second = homes[1].start();
+    second.wait_for_value("shop/b", "2").await;
+    assert_eq!(second.client().quotas("shop").await.unwrap()[0].keys, 2);
+}

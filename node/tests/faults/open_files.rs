@@ -50,6 +50,7 @@ async fn clients_that_use_up_all_descriptors_do_not_stop_the_store() {
     drop(clients);
     wait::until("new clients are served", async || node.client().readyz().await).await;
     inspect::check(&node.client(), &ledger).await;
+    node.wait_for_problem("open-files-short").await;
     node.stop().await;
 }
 
@@ -69,5 +70,6 @@ async fn a_node_without_a_free_descriptor_serves_again_once_there_is_one() {
     let answer = tokio::time::timeout(wait::DEADLINE, asking.join_next()).await.unwrap();
     assert!(answer.unwrap().unwrap().unwrap(), "the waiting client got no response");
     assert_eq!(node.log().matches(FAILING).count(), 1);
+    node.wait_for_problem("open-files-short").await;
     node.stop().await;
 }

@@ -141,14 +141,23 @@ impl Connection<'_> {
         headers: &[(&str, &str)],
         body: impl Into<Body>,
     ) -> Response {
-        self.node.until_ready().await;
-        let response = router(self.app.clone()).oneshot(request(line, headers, body)).await;
-        let (parts, body) = response.unwrap().into_parts();
+        let (parts, body) = self.open(line, headers, body).await.into_parts();
         let is_stream =
             parts.headers.get("content-type").is_some_and(|kind| kind == "text/event-stream");
         // The body of a stream does not end.
         let body = if is_stream { Bytes::new() } else { body.collect().await.unwrap().to_bytes() };
         Response { status: parts.status, headers: parts.headers, body }
+    }
+
+    /// As [`Self::call`], for a client that has yet to read the body.
+    pub(crate) async fn open(
+        &self,
+        line: &str,
+        headers: &[(&str, &str)],
+        body: impl Into<Body>,
+    ) -> http::Response<Body> {
+        self.node.until_ready().await;
+        router(self.app.clone()).oneshot(request(line, headers, body)).await.unwrap()
     }
 
     pub(crate) async fn get(&self, path: &str) -> Response {

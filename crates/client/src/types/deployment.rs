@@ -239,6 +239,10 @@ pub struct Delivery {
     /// With `verify`: the edges that pull a key which the deployment has written, but may not read it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub withheld: Vec<WithheldKey>,
+    /// With `verify`, if too few nodes or sites are up for the acknowledgements of some keys: for the prefix and each key
+    /// with metadata below it, why the writes that it governs are refused, or `null` if they are not.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub lacking_acks: BTreeMap<String, Option<String>>,
     /// All members of the cluster, or the lone node.
     pub nodes: Vec<NodeDelivery>,
     /// The edges that pull keys of the prefix.

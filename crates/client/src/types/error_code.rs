@@ -127,4 +127,7 @@ error_codes! {
     TooManyStreams = "too-many-streams", 503, "Too many streams";
     Twin = "twin", 503, "Two processes of one node";
     DiskFull = "disk-full", 507, "Disk full";
+
+    // Later codes are appended, so that the numbers of the released variants stay.
+    QuotaExceeded = "quota-exceeded", 409, "Quota exceeded";
 }

@@ -95,6 +95,10 @@ codes! {
 
     RemoteFault = "remote-fault", Warning, Nothing;
     EdgesSilent = "edges-silent", Note, Nothing;
+
+    QuotaNearlyReached = "quota-nearly-reached", Warning, Nothing;
+    ShareUsedUp = "share-used-up", Warning, Nothing;
+    OpenFilesShort = "open-files-short", Warning, Nothing;
 }
 
 names! {

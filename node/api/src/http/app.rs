@@ -2,13 +2,12 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock};
-use std::thread::available_parallelism;
 
 use http::HeaderMap;
 use kvs_config::{Network, Settings};
+use kvs_runtime::database::Database;
 use kvs_runtime::node::Node;
 use kvs_storage::caller::Certificate;
-use tokio::sync::Semaphore;
 
 use super::request::client_address::{Transport, forwarded_for};
 use super::request::unread_body::Lingering;
@@ -26,8 +25,6 @@ pub struct SharedState {
     pub(crate) watchers: Arc<Watchers>,
     pub(crate) blocking_queries: Watches,
     pub(crate) lingering: Lingering,
-    /// Turns for the comparisons of edges.
-    pub(crate) comparisons: Semaphore,
     pub(crate) logins: Logins,
     pub metrics: Metrics,
     trusted_proxies: Vec<Network>,
@@ -36,16 +33,19 @@ pub struct SharedState {
 }
 
 impl SharedState {
-    fn new(settings: &Settings) -> Self {
+    fn new(database: &Database) -> Self {
+        let (settings, pools) = (database.settings(), database.pools());
         let limits = &settings.limits;
         // The settings were validated when they were loaded, so every text is a network.
         let trusted_proxies = settings.trusted_proxies.iter().filter_map(|text| text.parse().ok());
         Self {
-            streams: Streams::new(limits.streams_per_caller, limits.streams_total),
+            streams: Streams::new(limits.streams_per_caller, pools.streams.clone()),
             watchers: Arc::default(),
-            blocking_queries: Watches::new(limits.blocking_queries, limits.answer_size.as_len()),
+            blocking_queries: Watches::new(
+                pools.blocking_queries.clone(),
+                limits.answer_size.as_len(),
+            ),
             lingering: Lingering::default(),
-            comparisons: Semaphore::new(available_parallelism().map_or(1, usize::from).div_ceil(2)),
             logins: Logins::default(),
             metrics: Metrics::default(),
             trusted_proxies: trusted_proxies.collect(),
@@ -68,7 +68,7 @@ pub struct App {
 impl App {
     /// The API of `node`.
     pub fn new(node: Arc<Node>) -> Self {
-        let shared = Arc::new(SharedState::new(node.database().settings()));
+        let shared = Arc::new(SharedState::new(node.database()));
         Self::with_state(node, shared)
     }
 

@@ -168,7 +168,8 @@ fn operation_code(error: &Error) -> ErrorCode {
         Error::SessionAhead => C::SessionBehind,
         Error::TooFewNodes { .. } => C::TooFewNodes,
         Error::TooFewSites { .. } => C::TooFewSites,
-        Error::QueueFull => C::QueueFull,
+        Error::QueueFull | Error::ResponsesFull => C::QueueFull,
+        Error::QuotaExceeded(_) => C::QuotaExceeded,
         Error::Stopping => C::Stopping,
         Error::NotReady(_) => C::NotReady,
         Error::DiskFull => C::DiskFull,
@@ -192,6 +193,7 @@ const fn account_code(error: &AccountError) -> ErrorCode {
         AccountError::Contended => C::Contended,
         // `From<AccountError>` converts these to other problems.
         AccountError::MissingScope(_)
+        | AccountError::GroupOfModes(_)
         | AccountError::Read(_)
         | AccountError::Record(_)
         | AccountError::Submit(_)

@@ -328,8 +328,11 @@ impl Target {
         let Self::Prefix(_, prefix) = self else { return None };
         // The console begins there, and must reach the other keys.
         let is_top_level = *prefix == Prefix::Root && route.sub_resource == "_ls";
-        let is_of_rules = matches!(route.sub_resource, "_retention" | "_schema" | "_schemas");
-        (!is_top_level && !is_of_rules).then_some(prefix)
+        let is_of_store = matches!(
+            route.sub_resource,
+            "_usage" | "_quota" | "_retention" | "_schema" | "_schemas"
+        );
+        (!is_top_level && !is_of_store).then_some(prefix)
     }
 
     pub(crate) fn into_key(self) -> Option<Key> {

@@ -18,7 +18,7 @@ use self::accounts::{groups, permissions, sign_in, tokens, users};
 use self::cluster::{admin, site};
 use self::history::{conflicts, erasure, recent, retention, rollback};
 use self::keys::listing::{self, tree};
-use self::keys::{batch, export, import, kv, metadata, schemas, transfer};
+use self::keys::{batch, export, import, kv, metadata, schemas, transfer, usage};
 use self::node::{audit, backups, health, metrics};
 use self::pages::{console, docs};
 use super::{Access, BodyRule, Endpoint, Route, Switch, openapi};
@@ -28,6 +28,8 @@ const WRITE: Access = Access::Keys(&[Right::Write]);
 const READ_WRITE: Access = Access::Keys(&[Right::Read, Right::Write]);
 const DELETE: Access = Access::Keys(&[Right::Delete]);
 const RULES: Access = Access::Keys(&[Right::UpdateResources]);
+/// No scope on keys is enough, since the team that a quota limits has those.
+const QUOTAS: Access = Access::Keys(&[Right::UpdateCluster]);
 const CLUSTER: Access = Access::Admin(Right::UpdateCluster);
 
 /// All routes of the API.
@@ -154,6 +156,19 @@ pub static ROUTES: &[Route] = &[
     )
     .access(RULES)
     .describe(retention::describe_delete),
+    Route::get("read_usage", "/kv/{prefix}/_usage", Endpoint::Prefix(&usage::read))
+        .access(READ)
+        .describe(usage::describe_read),
+    Route::get("list_quotas", "/kv/{prefix}/_quota", Endpoint::Prefix(&usage::list_quotas))
+        .access(READ)
+        .describe(usage::describe_list_quotas),
+    Route::put("set_quota", "/kv/{prefix}/_quota", Endpoint::Prefix(&usage::set_quota))
+        .access(QUOTAS)
+        .body(BodyRule::Value)
+        .describe(usage::describe_set_quota),
+    Route::delete("delete_quota", "/kv/{prefix}/_quota", Endpoint::Prefix(&usage::delete_quota))
+        .access(QUOTAS)
+        .describe(usage::describe_delete_quota),
     Route::get("list_schemas", "/kv/{prefix}/_schemas", Endpoint::Prefix(&schemas::list))
         .access(READ)
         .describe(schemas::describe_list),

@@ -105,6 +105,7 @@ impl Server {
             let refusals = LogThrottle::new();
             let begin = |stream: TcpStream, peer: SocketAddr| {
                 if !files.admits_client(stream.as_raw_fd()) {
+                    OpenFiles::note_shortage();
                     if let Some(withheld) = refusals.admit(()) {
                         tracing::warn!(
                             withheld,

@@ -19,7 +19,7 @@ use kvs_storage::records::range_of_prefix;
 use super::{Context, Error, scopes};
 
 /// Why the hub may have what a read does not find. It is taken before the read, during which the copy may end.
-#[derive(Default)]
+#[derive(Clone, Default)]
 #[must_use]
 pub(crate) struct Doubt(Option<NotCopied>);
 

@@ -48,6 +48,10 @@ pub enum Denial {
     /// The caller would grant or revoke a scope that they do not have.
     #[error(transparent)]
     ScopeNotHeld(#[from] MissingScope),
+    #[error(
+        "modes give this group access to keys, so changing its members requires being one of them, or the scope {0} on those keys"
+    )]
+    GroupOfModes(Right),
     /// The caller may not write the key, nor know whether it exists.
     #[error("the caller may not write here")]
     HiddenKey,
@@ -65,7 +69,7 @@ impl Denial {
             Self::Token(error) => token_code(error),
             Self::ForeignToken => C::Mirrored,
             Self::Scope(_) | Self::ScopeOn(..) => C::ScopeMissing,
-            Self::ScopeNotHeld(_) => C::ScopeNotHeld,
+            Self::ScopeNotHeld(_) | Self::GroupOfModes(_) => C::ScopeNotHeld,
             Self::HiddenKey | Self::HiddenKeysOf(_) => C::ModeDenies,
             Self::Rule(reason) => match reason {
                 Reason::Expired(_) => C::TokenExpired,
@@ -79,7 +83,9 @@ impl Denial {
     /// The missing right, if known.
     pub(crate) const fn right(&self) -> Option<Right> {
         match self {
-            Self::Scope(right) | Self::ScopeOn(right, _) => Some(*right),
+            Self::Scope(right) | Self::ScopeOn(right, _) | Self::GroupOfModes(right) => {
+                Some(*right)
+            }
             Self::HiddenKey => Some(Right::Write),
             Self::HiddenKeysOf(_) => Some(Right::Read),
             Self::Rule(Reason::Bit { permission, .. }) => Some(match permission {

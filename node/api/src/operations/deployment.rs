@@ -121,9 +121,9 @@ fn describe(context: &Context, prefix: &Key, stored: StoredEntry) -> Deployment 
 }
 
 /// The bytes of values that still fit into a response.
-struct Room(usize);
+struct ShownValues(usize);
 
-impl Room {
+impl ShownValues {
     fn of(context: &Context) -> Self {
         // Base64 takes a third more, and the keys need room too.
         Self(context.database().settings().limits.answer_size.as_len() / 2)

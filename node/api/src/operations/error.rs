@@ -11,6 +11,7 @@ use kvs_runtime::database::{Contended, ReadError};
 use kvs_runtime::node::Unwritable;
 use kvs_runtime::node::accounts::AccountError;
 use kvs_runtime::node::edge::{NotCopied, OwnedElsewhere};
+use kvs_storage::quotas::Level;
 use kvs_storage::records::BadCursor;
 use kvs_storage::store::StoreError;
 use kvs_storage::writer::{SubmitError, WriteError};
@@ -167,6 +168,12 @@ pub enum Error {
     Unwritable(#[from] Unwritable),
     #[error("the write queue is full; try again in a moment")]
     QueueFull,
+    #[error(
+        "this node has no memory left for another large response to this user; try again in a moment"
+    )]
+    ResponsesFull,
+    #[error("this would exceed a quota: {}; {}", .0, .0.advice())]
+    QuotaExceeded(Box<Level>),
     #[error("the node is stopping; use another node")]
     Stopping,
     #[error("the node is not ready: {0}")]
@@ -215,6 +222,7 @@ impl Error {
                 | Self::Departing(_)
                 | Self::Stopping
                 | Self::QueueFull
+                | Self::ResponsesFull
                 | Self::DiskFull
                 | Self::Damaged(_)
                 | Self::Internal(_)
@@ -277,6 +285,7 @@ impl From<AccountError> for Error {
     fn from(error: AccountError) -> Self {
         match error {
             AccountError::MissingScope(missing) => Denial::from(missing).into(),
+            AccountError::GroupOfModes(right) => Denial::GroupOfModes(right).into(),
             AccountError::Read(error) => error.into(),
             AccountError::Submit(error) => error.into(),
             AccountError::Refused(refused) => refused.into(),

@@ -1,4 +1,4 @@
-//! What retention periods and schemas share: who sees their [rules](kvs_core::rules), and how they are
+//! What retention periods, schemas and quotas share: who sees their [rules](kvs_core::rules), and how they are
 //! written.
 
 use kvs_core::rules::RuleKind;
@@ -22,8 +22,12 @@ pub(crate) fn check_change(context: &Context, prefix: &Prefix) -> Result<(), Err
         Prefix::Root if caller.is_unrestricted() => {}
         Prefix::Root => scopes::check_admin_right(caller, right)?,
     }
+    check_format(context, "schemas and retention periods")
+}
+
+pub(crate) fn check_format(context: &Context, rules: &'static str) -> Result<(), Error> {
     if context.database().writer().format() < Format::Four {
-        return Err(Error::NeedsUpgrade("schemas and retention periods"));
+        return Err(Error::NeedsUpgrade(rules));
     }
     Ok(())
 }
@@ -58,5 +62,6 @@ pub(crate) const fn absent(kind: RuleKind) -> Error {
     Error::NoRule(match kind {
         RuleKind::Retention => "retention period",
         RuleKind::Schema => "schema",
+        RuleKind::Quota => "quota",
     })
 }

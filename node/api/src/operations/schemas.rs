@@ -27,10 +27,11 @@ pub(crate) async fn compile(
     kvs_core::json::check(json, database.settings().limits.json_depth)?;
     let text = serde_json::from_slice(json).map_err(|error| Error::Content(error.to_string()))?;
     let rule = SchemaRule::new(pattern, text, database.now());
-    let compiling = database.schemas().run_long(move || match rule.compile() {
-        Ok(_) => Ok(Arc::new(rule)),
-        Err(error) => Err(Error::Content(error.to_string())),
-    });
+    let compiling =
+        database.run_schema_work(context.caller.subject(), move || match rule.compile() {
+            Ok(_) => Ok(Arc::new(rule)),
+            Err(error) => Err(Error::Content(error.to_string())),
+        });
     compiling.await?
 }
 
@@ -42,8 +43,8 @@ pub(super) async fn enforce(
     body: &Body,
     new: &[NewSchema],
 ) -> Result<(), Error> {
-    let schemas = context.database().schemas();
-    let mut rules = schemas.of(key);
+    let (database, user) = (context.database(), context.caller.subject());
+    let mut rules = database.schemas().of(key);
     for new in new.iter().filter(|new| new.pattern.matches(key)) {
         rules.retain(|stored| stored.pattern != new.pattern);
         rules.extend(new.rule.clone());
@@ -51,7 +52,7 @@ pub(super) async fn enforce(
     match body {
         Body::Value(value) if !rules.is_empty() => {
             // Boxed: it would otherwise enlarge the future of every write.
-            let violation = Box::pin(schemas.check(&rules, key, value)).await?;
+            let violation = Box::pin(database.check_schemas(user, &rules, key, value)).await?;
             violation.map_or(Ok(()), |violation| Err(Error::SchemaViolated(Box::new(violation))))
         }
         _ => Ok(()),

@@ -3,8 +3,7 @@
 use bytes::Bytes;
 use kvs_config::Settings;
 use kvs_core::value::{ContentType, Value};
-use kvs_core::{Absence, Key, Version, VersionId, json};
-use kvs_runtime::database::ReadError;
+use kvs_core::{Absence, Body, Key, Version, VersionId, json};
 use uuid::Uuid;
 
 use super::{Context, Error, denial};
@@ -19,13 +18,14 @@ pub(crate) fn new_version_id() -> VersionId {
 
 /// Runs work on `size` bytes, on a blocking thread if they are many.
 pub(crate) async fn offload_if_large<T: Send + 'static>(
+    context: &Context,
     size: usize,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Error> {
     if size <= SMALL_BODY {
         return Ok(work());
     }
-    Ok(kvs_system::task::spawn_blocking(work).await.map_err(ReadError::from)?)
+    Ok(context.database().run_long(context.caller.subject(), work).await?)
 }
 
 /// Builds a value: checks it against the limits and compresses it if configured.
@@ -63,6 +63,11 @@ pub(crate) async fn current(context: &Context, key: &Key) -> Result<Version, Err
     }
     denial::record_if_hidden(context, key).await;
     Err(Error::Absent(Absence::NeverWritten))
+}
+
+/// The bytes of the value of a version, as its client has sent them.
+pub(crate) fn size(version: &Version) -> usize {
+    if let Body::Value(value) = &version.body { value.len() } else { 0 }
 }
 
 /// Refuses tombstones and expired versions.

@@ -1,7 +1,7 @@
 //! The one path by which requests change values: single writes, batches, Consul's API, copies, rollbacks, and the pushes
 //! of edges.
 //!
-//! A caller describes what it wants as an [`Intent`]. [`prepare`] checks permissions and schemas, and returns a
+//! A caller describes what it wants as an [`Intent`]. [`prepare`] checks permissions, schemas and quotas, and returns a
 //! [`Checked`] write, which nothing else can construct; a dry run ends there. [`submit`] hands such writes to the writer.
 //! [`commit`] and [`commit_all`] do both, and repeat that if a key has changed in between. [`repeat`] does the same for
 //! writes that depend on more than an intent, such as metadata. [`Atomic`] commits all of its intents or none.
@@ -10,6 +10,7 @@ mod atomic;
 mod commit;
 mod patch;
 mod prepare;
+mod quota;
 
 use bytes::Bytes;
 use kvs_core::{Body, Condition, Expiry, Key, Right, UserId, VersionId, consul};
@@ -18,8 +19,7 @@ use kvs_runtime::node::Node;
 pub(crate) use self::atomic::Atomic;
 pub(crate) use self::commit::{commit, commit_all, submit, submit_after};
 pub(super) use self::commit::{is_written, repeat};
-pub(crate) use self::prepare::{Checked, prepare};
-use super::schemas::NewSchema;
+pub(crate) use self::prepare::{ALONE, Checked, Together, prepare};
 use super::values::new_version_id;
 use super::{Context, Error, scopes};
 
@@ -109,14 +109,19 @@ pub(crate) fn check_writable(node: &Node) -> Result<(), Error> {
 pub(crate) async fn dry_run(
     context: &Context,
     intents: &[Intent],
-    schemas: &[NewSchema],
+    together: &Together,
 ) -> Result<Vec<Option<Error>>, Error> {
     context.session.write_nothing();
     scopes::check_rights(&context.caller, &[Right::Write])?;
     read_ahead(context, intents).await;
     let mut refusals = Vec::with_capacity(intents.len());
+    // They keep their room in the quotas, which the later ones cannot have too.
+    let mut accepted = Vec::new();
     for intent in intents {
-        let refusal = prepare::prepare_with(context, intent, schemas).await.err();
+        let refusal = prepare::prepare_with(context, intent, together)
+            .await
+            .map(|write| accepted.push(write))
+            .err();
         refusals.push(refusal.map(|error| context.record_denial(error, Some(&intent.key))));
     }
     Ok(refusals)

@@ -232,6 +232,7 @@ mod tests {
             drifted_keys: Vec::new(),
             hides_keys: None,
             withheld: Vec::new(),
+            lacking_acks: std::collections::BTreeMap::new(),
             nodes,
             edges,
             now: 0,

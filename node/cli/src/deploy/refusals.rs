@@ -1,14 +1,14 @@
 //! The reasons against a plan that follow from what was read. A caller who may only read can find all of them.
 
 use clap::Args;
-use kvs_client::full::{DeploymentKind, DeploymentLimits};
+use kvs_client::full::{DeploymentKind, DeploymentLimits, VERSION_BYTES};
 use kvs_client::{ErrorCode, JSON_CONTENT_TYPE, MAX_ATOMIC_BYTES, MAX_ATOMIC_KEYS, RefusedChange};
-use kvs_types::Right;
+use kvs_types::{Key, Right};
 
 use super::delivery::unreachable_sites;
 use super::plan::Plan;
 use super::state::Caller;
-use super::target::FileValue;
+use super::target::{FileValue, name_below};
 use super::writer::new_id;
 use crate::format::{counted, shell_word};
 
@@ -134,6 +134,41 @@ pub(super) fn of_limits(plan: &Plan<'_>) -> Vec<String> {
         .map_or(0, |body| body.len());
     let request = (bytes > batch_size && size(plan).is_none()).then(|| format!("the request for {prefix} has {bytes} bytes, and the node's limits.batch_size is {batch_size}"));
     values.chain(items).chain(request).chain(retention).collect()
+}
+
+/// A change that needs more acknowledgements than the node can get now.
+pub(super) fn of_acks(plan: &Plan<'_>) -> Option<String> {
+    plan.changes.iter().find_map(|change| {
+        let refusal = Key::client(change.key)
+            .ok()?
+            .lineage()
+            .find_map(|at| plan.state.lacking_acks.get(at))?
+            .as_ref()?;
+        Some(format!("{}: {refusal}", change.key))
+    })
+}
+
+/// The quotas that certainly refuse the changes. Only the node knows how far it can compress their values.
+pub(super) fn of_quotas(plan: &Plan<'_>) -> Vec<String> {
+    let refusals = plan.state.quotas.iter().filter_map(|quota| {
+        let changes =
+            || plan.changes.iter().filter(|change| name_below(&quota.prefix, change.key).is_some());
+        let [created, deleted] = [
+            changes().filter(|it| it.before.is_none()).count(),
+            changes().filter(|it| it.after.is_none()).count(),
+        ];
+        let keys = (quota.keys + created as u64).saturating_sub(deleted as u64);
+        let bytes: usize =
+            changes().filter(|it| it.after.is_some()).map(|it| VERSION_BYTES + it.key.len()).sum();
+        let of_keys = quota.max_keys.filter(|most| created > 0 && !plan.is_partial && keys > *most);
+        let of_bytes =
+            quota.max_bytes.filter(|most| bytes > 0 && quota.bytes + bytes as u64 > *most);
+        let state = of_keys.map(|most| format!("has {} of {most} keys", quota.keys));
+        let state =
+            state.or(of_bytes.map(|most| format!("takes {} of {most} bytes", quota.bytes)))?;
+        Some(format!("this would exceed a quota: {} {state}", crate::format::prefix(&quota.prefix)))
+    });
+    refusals.collect()
 }
 
 /// A node that would keep the values waiting for narrower modes.

@@ -157,6 +157,10 @@ impl<'a> Review<'a> {
         reasons.extend(refusals::of_limits(plan));
         // An apply waits for such nodes, since they may only be restarting.
         reasons.extend(refusals::of_barrier(plan).filter(|_| self.message.is_none()));
+        if self.is_for_others(plan.prefix()) {
+            reasons.extend(refusals::of_acks(plan));
+            reasons.extend(refusals::of_quotas(plan));
+        }
         let mut by_key = violations::of_plan(plan);
         let writes = !plan.is_empty() && !self.is_for_others(plan.prefix());
         if writes && reasons.is_empty() {

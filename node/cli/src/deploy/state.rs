@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::TryStreamExt as _;
-use kvs_client::full::{CheckResult, Deployment, DeploymentLimits};
+use kvs_client::full::{CheckResult, Deployment, DeploymentLimits, Quota};
 use kvs_client::{
     Client, ClientError, ErrorCode, NodeDelivery, PageOptions, TreeItem, TreeOptions,
 };
@@ -39,6 +39,9 @@ pub(super) struct State {
     pub(super) nested: Vec<String>,
     pub(super) nodes: Vec<NodeDelivery>,
     pub(super) has_edges: bool,
+    /// See [`Delivery::lacking_acks`](kvs_client::full::Delivery::lacking_acks).
+    pub(super) lacking_acks: BTreeMap<String, Option<String>>,
+    pub(super) quotas: Vec<Quota>,
     /// All schemas that can apply to its keys, by pattern.
     pub(super) schemas: BTreeMap<String, Box<RawValue>>,
     /// The retention periods of the prefix and of those above it.
@@ -85,6 +88,8 @@ impl State {
             None => None,
         };
         let values = values(client, prefix).await?;
+        let quotas =
+            if delivery.accepts.is_some() { client.quotas(prefix).await? } else { Vec::new() };
         Ok(Self {
             read_at: delivery.now,
             // Without a deployment, nothing would keep one of a wider prefix from deleting the values.
@@ -98,6 +103,8 @@ impl State {
             skipped: 0,
             nested,
             nodes: delivery.nodes,
+            lacking_acks: delivery.lacking_acks,
+            quotas,
             has_edges: !delivery.edges.is_empty(),
             schemas: schemas(client, prefix).await?,
             retentions: retentions(client, prefix).await?,

@@ -13,6 +13,7 @@ use kvs_storage::clock::NodeClock;
 use kvs_storage::digest::{self, Digest};
 use kvs_storage::local::cluster::expects_members;
 use kvs_storage::local::{self, Identity, LocalState};
+use kvs_storage::quotas::Quotas;
 use kvs_storage::records::{KeyLists, MetaKeys};
 use kvs_storage::store::{Batch, Column, Flush, OpenError, Store, StoreError};
 use kvs_storage::writer::{
@@ -24,7 +25,7 @@ use tokio::sync::watch;
 use super::deployments::Deployments;
 use super::edges::Edges;
 use super::schemas::Schemas;
-use super::{Database, Lifecycle, disk_monitor, tasks};
+use super::{Database, Lifecycle, Pools, disk_monitor, tasks, usage};
 use crate::audit::Audit;
 use crate::auth::{self, Authenticator};
 use crate::database::admin::AdminState;
@@ -64,6 +65,7 @@ impl Opened {
         auth::stored(store, UnixMillis(0))?;
         MetaKeys::load(store)?;
         Schemas::load(store)?;
+        Quotas::load(store)?;
         Deployments::load(store)?;
         Edges::load(store).map(drop)
     }
@@ -90,6 +92,7 @@ impl Opened {
         let schemas = Arc::new(Schemas::load(&*store)?);
         let edges = Arc::new(Edges::resume(&*store, state.clock_floor, Some(clock.clone()))?);
         let deployments = Arc::new(Deployments::load(&*store)?);
+        let (pools, quotas) = (Pools::new(&settings), Arc::new(Quotas::load(&*store)?));
         rebuild(&store, &digest, &state)?;
         let (writer, thread) = writer::start(WriterParts {
             store: store.clone(),
@@ -99,13 +102,14 @@ impl Opened {
                 metadata.clone(),
                 authenticator.clone(),
                 schemas.clone(),
+                quotas.clone(),
                 edges.clone(),
                 deployments.clone(),
             ],
-            applier: applier(&state, &settings, &*store)?,
+            applier: applier(&state, &settings, &*store)?.with_quotas(quotas.clone()),
             clock: clock.clone(),
             durability: durability(&settings),
-            queue_bytes: settings.queue_size.as_len(),
+            queue_bytes: pools.write_queue.clone(),
         })?;
         let admin = AdminState::new(local::read_only(&*store)?);
         let audit = Arc::new(Audit::open(&settings, &state.identity, &store, &writer, &clock)?);
@@ -113,6 +117,9 @@ impl Opened {
             store,
             row_readers: super::Readers::new(),
             list_readers: super::Readers::new(),
+            pools,
+            quotas,
+            largest_prefix: watch::Sender::default(),
             writer,
             locks: super::RecordLocks::default(),
             digest,
@@ -140,6 +147,7 @@ impl Opened {
         lifecycle.spawn(tasks::save_time(database.clone()));
         lifecycle.spawn_until_stop(tasks::prune(database.clone()));
         lifecycle.spawn(tasks::scrub(database.clone()));
+        lifecycle.spawn(usage::maintain(database.clone()));
         lifecycle.spawn(disk_monitor::run(database.clone()));
         lifecycle.spawn(tasks::reclaim_space(database.clone()));
         lifecycle.spawn(database.audit.clone().run(lifecycle.ending_tasks().clone()));

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kvs_core::access::Action;
+use kvs_core::audit::Subject;
 use kvs_core::session::Session;
 use kvs_core::{Head, Key, Kind, Meta, RecordId, Timestamp, UnixMillis, Version, engine};
 use kvs_storage::caller::Caller;
@@ -40,7 +41,7 @@ impl Database {
         if key.is_system() {
             return Ok(None);
         }
-        let version = self.value(key).await?;
+        let version = self.row(caller.subject(), key.row(Kind::Value)).await?;
         if caller.is_unrestricted() {
             return Ok(version);
         }
@@ -94,18 +95,24 @@ impl Database {
         self: &Arc<Self>,
         record: &RecordId,
     ) -> Result<Option<Version>, ReadError> {
-        self.row(record.encode()).await
+        self.row(Subject::Node, record.encode()).await
     }
 
     /// The same for the value of a key.
     pub async fn value(self: &Arc<Self>, key: &Key) -> Result<Option<Version>, ReadError> {
-        self.row(key.row(Kind::Value)).await
+        self.row(Subject::Node, key.row(Kind::Value)).await
     }
 
-    async fn row(self: &Arc<Self>, row_key: Vec<u8>) -> Result<Option<Version>, ReadError> {
+    async fn row(
+        self: &Arc<Self>,
+        user: Subject,
+        row_key: Vec<u8>,
+    ) -> Result<Option<Version>, ReadError> {
         let value = match self.store.get_cached(Column::Data, &row_key)? {
             Cached::Known(value) => value,
             Cached::OnDisk => {
+                // Boxed: it would otherwise enlarge the future of every read.
+                let _turn = Box::pin(self.pools.row_reads.take(user, 1)).await;
                 let (database, row_key) = (self.clone(), row_key.clone());
                 let reading =
                     self.row_readers.run(move || database.store.get(Column::Data, &row_key));
@@ -150,9 +157,28 @@ impl Database {
         caller: &Caller,
         read: impl FnOnce(&View<'_>) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<(T, Session), ReadError> {
-        let (database, caller) = (self.clone(), caller.clone());
-        Ok(kvs_system::task::spawn_blocking(move || database.read_snapshot(&caller, read))
-            .await??)
+        let (database, reader) = (self.clone(), caller.clone());
+        let read = move || database.read_snapshot(&reader, read);
+        // The node reads as this caller too, and must not wait for its clients.
+        Ok(if caller.is_local_admin() {
+            kvs_system::task::spawn_blocking(read).await??
+        } else {
+            self.run_long(caller.subject(), read).await??
+        })
+    }
+
+    /// Runs work that would block the thread of its request, once it is the turn of this user.
+    pub async fn run_long<T: Send + 'static>(
+        &self,
+        user: Subject,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, ReadError> {
+        let turn = Box::pin(self.pools.long_work.take(user, 1)).await;
+        let working = self.list_readers.run(move || {
+            let _until_done = turn;
+            Ok(work())
+        });
+        Ok(working.await?)
     }
 
     /// Lets `read` see a snapshot with the caller's permissions. It may wait for the disk.

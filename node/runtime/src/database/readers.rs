@@ -17,7 +17,7 @@ use kvs_storage::store::StoreError;
 use tokio::sync::oneshot;
 
 /// Enough to keep a core busy while the disk takes a millisecond for each read.
-const THREADS_PER_CORE: usize = 8;
+pub(super) const THREADS_PER_CORE: usize = 8;
 /// How long a thread waits for another read before it returns to the runtime, whose end waits for that.
 const LINGER: Duration = Duration::from_millis(100);
 

@@ -1,10 +1,10 @@
 //! The schemas of the cluster, in memory, and the threads on which values are checked against them.
 
-use std::num::NonZero;
 use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard};
 
 use foldhash::HashMap;
 use kvs_client::Violation;
+use kvs_core::audit::Subject;
 use kvs_core::rules::{self, RuleKind};
 use kvs_core::{Key, UnixMillis, Value, Version};
 use kvs_schema::{InvalidSchema, KeyPattern, QUICK_BYTES, Schema};
@@ -13,9 +13,8 @@ use kvs_storage::store::{Read, StoreError, rows};
 use kvs_storage::writer::{CommitObserver, Outcome};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use tokio::sync::Semaphore;
 
-use super::ReadError;
+use super::{Database, ReadError};
 
 /// The value of a record of [`RuleKind::Schema`].
 #[derive(Debug, Serialize, Deserialize)]
@@ -62,14 +61,11 @@ type ByPrefix = HashMap<String, Vec<(Key, Arc<SchemaRule>)>>;
 #[derive(Debug)]
 pub struct Schemas {
     rules: RwLock<ByPrefix>,
-    /// Long checks get half of the processors, so that other requests go on.
-    threads: Arc<Semaphore>,
 }
 
 impl Schemas {
     pub(super) fn load(store: &dyn Read) -> Result<Self, StoreError> {
-        let threads = std::thread::available_parallelism().map_or(1, NonZero::get).div_ceil(2);
-        let schemas = Self { rules: RwLock::default(), threads: Arc::new(Semaphore::new(threads)) };
+        let schemas = Self { rules: RwLock::default() };
         for (row_key, version) in records::versions_in(store, RuleKind::Schema.range())? {
             schemas.update(&rows::record_of(&row_key)?.key, &version);
         }
@@ -109,10 +105,13 @@ impl Schemas {
         let near = key.lineage().chain([""]).filter_map(|prefix| rules.get(prefix)).flatten();
         near.filter(|(_, rule)| rule.pattern.matches(key)).map(|(_, rule)| rule.clone()).collect()
     }
+}
 
+impl Database {
     /// The first violation of these rules by a value.
-    pub async fn check(
+    pub async fn check_schemas(
         &self,
+        user: Subject,
         rules: &[Arc<SchemaRule>],
         key: &Key,
         value: &Value,
@@ -124,7 +123,7 @@ impl Schemas {
                 result
             } else {
                 let (rule, value) = (rule.clone(), value.clone());
-                self.run_long(move || rule.check(&value)).await?
+                self.run_schema_work(user, move || rule.check(&value)).await?
             };
             if let Err(violation) = result {
                 return Ok(Some(violation.of_key(key, &rule.pattern)));
@@ -133,11 +132,12 @@ impl Schemas {
         Ok(None)
     }
 
-    pub async fn run_long<T: Send + 'static>(
+    pub async fn run_schema_work<T: Send + 'static>(
         &self,
+        user: Subject,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ReadError> {
-        let permit = self.threads.clone().acquire_owned().await;
+        let permit = self.pools.schema_checks.take(user, 1).await;
         let working = kvs_system::task::spawn_blocking(move || {
             let _until_done = permit;
             work()

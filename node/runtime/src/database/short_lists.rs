@@ -25,11 +25,11 @@ impl Database {
             return Ok(found);
         }
         let (database, caller) = (self.clone(), caller.clone());
-        let reading = self.list_readers.run(move || {
+        let reading = self.run_long(caller.subject(), move || {
             database.store.cache_range(&start, &end);
             database.read_snapshot(&caller, read)
         });
-        Ok(reading.await?)
+        Ok(reading.await??)
     }
 }
 

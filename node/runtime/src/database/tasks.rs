@@ -1,9 +1,9 @@
 //! Background tasks that run as long as the node.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use kvs_core::Timestamp;
+use kvs_core::{Prefix, Timestamp};
 use kvs_storage::local;
 use kvs_storage::writer::{Pruning, ScrubPosition, Scrubbed, SubmitError};
 use kvs_system::log_throttle::LogThrottle;
@@ -102,29 +102,47 @@ pub(crate) async fn save_time(database: Arc<Database>) {
 
 /// Deletes versions whose retention period has ended.
 pub(crate) async fn prune(database: Arc<Database>) {
-    let mut next_pass = monotonic();
+    let mut last = LastPass { next: monotonic(), periods: Vec::new() };
     loop {
         tokio::time::sleep(PURGE_EVERY).await;
-        let began = monotonic();
-        if began < next_pass && !database.is_disk_full() {
-            continue;
-        }
-        if let Err(error) = prune_all(&database).await {
+        if let Err(error) = prune_if_due(&database, &mut last).await {
             static FAILURES: LogThrottle<()> = LogThrottle::new();
             if let Some(withheld) = FAILURES.admit(()) {
                 tracing::warn!(%error, withheld, "cannot delete versions whose retention has ended");
             }
         }
-        next_pass = monotonic() + (began.elapsed() * PRUNE_PAUSE_FACTOR).min(MAX_PRUNE_PAUSE);
     }
 }
 
-async fn prune_all(database: &Database) -> Result<(), SubmitError> {
-    let store = database.store.clone();
+struct LastPass {
+    next: Instant,
+    periods: Vec<(Prefix, Duration)>,
+}
+
+/// Whoever changes a period may be waiting for the space.
+async fn prune_if_due(database: &Database, last: &mut LastPass) -> Result<(), SubmitError> {
+    let (store, began) = (database.store.clone(), monotonic());
     let reading = kvs_system::task::spawn_blocking(move || local::retentions(&*store));
     let retentions = reading.await.map_err(|_stopped| SubmitError::Stopping)??;
-    for (prefix, retention) in retentions.iter().collect::<Vec<_>>() {
-        let mut next = Some(Pruning::new(prefix, retention.period.is_zero()));
+    let periods: Vec<_> =
+        retentions.iter().map(|(prefix, retention)| (prefix, retention.period)).collect();
+    if began < last.next && periods == last.periods && !database.is_disk_full() {
+        return Ok(());
+    }
+    let pruned = prune_all(database, periods.clone()).await;
+    *last = LastPass {
+        next: monotonic() + (began.elapsed() * PRUNE_PAUSE_FACTOR).min(MAX_PRUNE_PAUSE),
+        periods,
+    };
+    pruned
+}
+
+async fn prune_all(
+    database: &Database,
+    periods: Vec<(Prefix, Duration)>,
+) -> Result<(), SubmitError> {
+    for (prefix, period) in periods {
+        let mut next = Some(Pruning::new(prefix, period.is_zero()));
         while let Some(at) = next {
             next = database.writer.prune(at).await?;
         }

@@ -5,6 +5,7 @@ mod change;
 mod edges;
 mod error;
 mod maintenance;
+mod reach;
 mod revocations;
 mod tokens;
 
@@ -12,4 +13,5 @@ pub use change::{AccountAdmin, MembershipChange, UserChange, find_group, find_us
 pub use edges::{TOKEN_LIFETIME as EDGE_TOKEN_LIFETIME, has_edge_token};
 pub use error::AccountError;
 pub use maintenance::{ROOT_TOKEN, maintain};
+pub use reach::widest_scopes;
 pub use tokens::{CreatedToken, NewToken};

@@ -20,6 +20,7 @@ mod memory;
 mod peers;
 mod progress;
 mod remote;
+mod sharing;
 mod sites;
 mod twins;
 
@@ -51,6 +52,7 @@ const AREAS: &[fn(&Facts<'_>) -> Vec<Problem>] = &[
     peers::problems,
     progress::problems,
     remote::problems,
+    sharing::problems,
     sites::problems,
     twins::problems,
 ];

@@ -19,6 +19,7 @@ use crate::writer::{Applier, RevisionLimits, Write};
 struct Fixture {
     store: MemoryStore,
     applier: Applier,
+    quotas: std::sync::Arc<crate::quotas::Quotas>,
     caller: Caller,
     metadata: MetaKeys,
     lists: KeyLists,
@@ -31,12 +32,15 @@ impl Fixture {
     fn new() -> Self {
         let store = MemoryStore::default();
         let state = local::open(&store, Path::new("memory"), UnixMillis(1)).unwrap();
-        let applier = Applier::new(&state, RevisionLimits { count: 3, max_age: None });
+        let quotas = std::sync::Arc::<crate::quotas::Quotas>::default();
+        let applier = Applier::new(&state, RevisionLimits { count: 3, max_age: None })
+            .with_quotas(quotas.clone());
         let (caller, metadata) = (Caller::without_auth(), MetaKeys::default());
         let shown = RefCell::default();
         Self {
             store,
             applier,
+            quotas,
             caller,
             metadata,
             lists: KeyLists::default(),
@@ -51,6 +55,7 @@ impl Fixture {
         let now = UnixMillis(self.now);
         let done = self.applier.apply(&self.store, [write], &[], now, Flush::Later).unwrap();
         self.metadata.committed(&done);
+        self.quotas.committed(&done);
     }
 
     fn put(&mut self, key: &str, expiry: Expiry) {

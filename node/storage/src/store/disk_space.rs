@@ -33,6 +33,11 @@ impl DiskSpace {
         self.free >= self.reserve
     }
 
+    /// Whether less than one and a half reserves are free.
+    pub const fn is_nearly_full(self) -> bool {
+        self.free < self.reserve.saturating_add(self.reserve / 2)
+    }
+
     /// Whether deletes are allowed. They may use half of the reserve, since each takes a little space before its purge
     /// frees more. The other half is for flushes and compactions, without which nothing is freed.
     pub const fn allows_deletes(self) -> bool {

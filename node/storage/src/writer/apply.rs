@@ -45,6 +45,7 @@ use self::erasure::Eraser;
 use self::staging::Current;
 use crate::audit_log::{Appender, AuditEvent, EntryContent};
 use crate::local::{self, InitialState, LocalState};
+use crate::quotas::Quotas;
 use crate::store::{Batch, Column, DiskSpace, Flush, OwnedRow, Read, Store, StoreError, rows};
 
 /// How far ahead the clock's floor is written, so that not every group has to write it.
@@ -69,6 +70,7 @@ pub struct Applier {
     key_hasher: KeyHasher,
     revision_limits: RevisionLimits,
     retentions: Arc<Retentions>,
+    quotas: Arc<Quotas>,
     eraser: Eraser,
     clock: HybridClock,
     /// The upper bound of all timestamps so far, as it is on disk. After a crash, the clock continues from there.
@@ -108,6 +110,8 @@ struct Group<'a> {
     author: Subject,
     /// Whether that write is a step of a rollback.
     is_rollback: bool,
+    /// Whether it keeps a version that has lost, which the history may have already.
+    has_losers: bool,
 }
 
 impl Applier {
@@ -118,6 +122,7 @@ impl Applier {
             key_hasher: KeyHasher::new(state.identity.digest_key.bytes()),
             revision_limits,
             retentions: Arc::new(state.retentions.clone()),
+            quotas: Arc::default(),
             eraser: Eraser::default(),
             clock: HybridClock::after(state.clock_floor),
             clock_floor: state.clock_floor,
@@ -135,6 +140,12 @@ impl Applier {
     #[must_use]
     pub fn audited(self, audit: Appender) -> Self {
         Self { audit: Some(audit), ..self }
+    }
+
+    /// Also adds each commit to the use of these quotas.
+    #[must_use]
+    pub fn with_quotas(self, quotas: Arc<Quotas>) -> Self {
+        Self { quotas, ..self }
     }
 
     /// The sequence of the last commit.
@@ -291,6 +302,7 @@ impl Applier {
             audit: self.audit.clone(),
             author: Subject::Node,
             is_rollback: false,
+            has_losers: false,
         }
     }
 
@@ -322,7 +334,7 @@ impl Applier {
         for (node, timestamp) in group.latest_writes {
             local::cluster::raise_latest_write(group.store, &mut group.batch, node, timestamp);
         }
-        store.write(&group.batch, flush)?;
+        self.quotas.write(store, &group.batch, flush, group.has_losers)?;
         self.clock_floor = clock_floor;
         self.accepted = accepted;
         self.audit = group.audit;

@@ -90,7 +90,7 @@ fn start_on(
         applier,
         clock,
         durability,
-        queue_bytes,
+        queue_bytes: Pool::new(queue_bytes, queue_bytes),
     };
     start(parts).unwrap()
 }

@@ -15,6 +15,7 @@ use kvs_system::time::monotonic;
 use smallvec::SmallVec;
 use tokio::sync::{oneshot, watch};
 
+use super::backlog::Backlog;
 use super::pacing::Pacer;
 use super::{
     Applier, AtomicResult, Durability, Outcome, Pruning, ScrubPosition, Scrubbed, Write,
@@ -22,6 +23,7 @@ use super::{
 };
 use crate::audit_log::AuditEvent;
 use crate::local::InitialState;
+use crate::pool::Lease;
 use crate::store::{Batch, DiskSpace, Flush, OwnedRow, StoreError};
 
 /// A group with this many writes takes no more.
@@ -90,11 +92,13 @@ pub(super) struct Submission {
     /// Events for the tamper-evident log. The writes themselves are logged anyway.
     pub(super) events: Vec<AuditEvent>,
     pub(super) flush: Flush,
+    /// Its part of the queue.
+    pub(super) place: Option<Lease>,
 }
 
 impl Submission {
     pub(super) const fn new(author: Subject, writes: Vec<Write>, flush: Flush) -> Self {
-        Self { writes, author, local_rows: Vec::new(), events: Vec::new(), flush }
+        Self { writes, author, local_rows: Vec::new(), events: Vec::new(), flush, place: None }
     }
 
     /// Approximate size in memory.
@@ -105,9 +109,7 @@ impl Submission {
 
 pub(super) struct Worker {
     parts: WriterParts,
-    requests: Receiver<Request>,
-    /// A request that was taken from the queue too early.
-    next: Option<Request>,
+    requests: Backlog,
     pacer: Arc<Pacer>,
     metrics: Arc<WriterMetrics>,
     committed: watch::Sender<u64>,
@@ -132,7 +134,12 @@ impl Pending {
         self.bytes += submission.bytes();
         self.needs_sync |= submission.flush == Flush::Synced;
         let author = submission.author;
-        self.replies.push(Submitter { author, writes: submission.writes.len(), reply });
+        self.replies.push(Submitter {
+            author,
+            writes: submission.writes.len(),
+            reply,
+            place: submission.place,
+        });
         self.writes.extend(submission.writes.into_iter().map(|write| (write, author)));
         self.local_rows.extend(submission.local_rows);
         self.events.extend(submission.events);
@@ -148,6 +155,7 @@ struct Submitter {
     author: Subject,
     writes: usize,
     reply: oneshot::Sender<WriteReply>,
+    place: Option<Lease>,
 }
 
 impl Submitter {
@@ -164,6 +172,8 @@ impl Submitter {
             Some(error) if results.len() < self.writes => Err(error.clone()),
             _ => Ok(results),
         };
+        // First, so that the client's next write finds the room.
+        drop(self.place);
         // Fails if the client has disconnected, which does not undo its write.
         let _ = self.reply.send(reply);
     }
@@ -177,8 +187,14 @@ impl Worker {
         metrics: Arc<WriterMetrics>,
         committed: watch::Sender<u64>,
     ) -> Self {
-        let worker =
-            Self { parts, requests, next: None, pacer, metrics, committed, next_sync_at: None };
+        let worker = Self {
+            parts,
+            requests: Backlog::new(requests),
+            pacer,
+            metrics,
+            committed,
+            next_sync_at: None,
+        };
         worker.publish_applier(false);
         worker
     }
@@ -186,7 +202,8 @@ impl Worker {
     pub(super) fn run(mut self) -> Applier {
         loop {
             self.sync_if_due();
-            match self.next_request() {
+            self.requests.favour_light_users(self.metrics.waiting_bytes.load(Ordering::Relaxed));
+            match self.requests.next(self.next_sync_at) {
                 Ok(request) => {
                     if self.handle(request).is_break() {
                         break;
@@ -199,16 +216,6 @@ impl Worker {
         }
         self.sync();
         self.parts.applier
-    }
-
-    fn next_request(&mut self) -> Result<Request, RecvTimeoutError> {
-        if let Some(request) = self.next.take() {
-            return Ok(request);
-        }
-        match self.next_sync_at {
-            None => self.requests.recv().map_err(|_disconnected| RecvTimeoutError::Disconnected),
-            Some(at) => self.requests.recv_timeout(at.saturating_duration_since(monotonic())),
-        }
     }
 
     /// Breaks at [`Request::Stop`]. Replies are sent even if nobody waits for them any more.
@@ -263,7 +270,7 @@ impl Worker {
 
     /// Applies the writes that were queued before the stop.
     fn write_queued(&mut self) {
-        while let Ok(request) = self.requests.try_recv() {
+        while let Ok(request) = self.requests.next(Some(monotonic())) {
             if matches!(request, Request::Write(..) | Request::WriteAtomic(..)) {
                 let _ = self.handle(request);
             }
@@ -304,15 +311,9 @@ impl Worker {
         // On a full disk, each submission is refused or applied by itself.
         if space.as_ref().is_ok_and(|space| space.allows_writes()) {
             while !pending.is_full()
-                && let Ok(request) = self.requests.try_recv()
+                && let Some((submission, reply)) = self.requests.next_of_group()
             {
-                match request {
-                    Request::Write(submission, reply) => pending.add(submission, reply),
-                    request => {
-                        self.next = Some(request);
-                        break;
-                    }
-                }
+                pending.add(submission, reply);
             }
         }
         self.commit(pending, space);

@@ -220,3 +220,30 @@ fn the_plan_of_a_reader_fails_if_the_request_would_be_too_large() {
     shop.write([("a", &text), ("b", &text), ("c", &text)]);
     prints(&shop.plan(&shop.user("reader", "read:shop")).code(1), ["limits.batch_size"]);
 }
+
+#[test]
+fn every_plan_fails_for_a_quota_and_for_acknowledgements_that_would_refuse_the_apply() {
+    let shop = Shop::with_accounts();
+    let callers = [shop.user("ci", OWN_PREFIX), shop.user("review", "read:shop")];
+    shop.apply(&callers[0]).success();
+    shop.write([("safe/new", "1")]);
+    let all_fail =
+        |text| callers.iter().for_each(|caller| prints(&shop.plan(caller).code(1), [text]));
+    shop.admin("quota set shop --keys 2");
+    shop.admin("quota set shop --bytes 1MiB");
+    all_fail("shop has 2 of 2 keys");
+    shop.admin("quota set shop --keys 3 --bytes 100B");
+    all_fail("would exceed a quota: shop takes");
+    shop.admin("quota delete shop");
+
+    let root = format!("Authorization: Bearer {}", shop.admin("token create --user root").trim());
+    let (url, body) = (format!("{}/kv/shop/safe/_metadata", shop.url), r#"{"acks":2}"#);
+    assert_cmd::Command::new("curl")
+        .args(["-fsX", "PATCH", "-H", &root, "-d", body, &url])
+        .assert()
+        .success();
+    all_fail("2 nodes are to have this write on disk");
+    shop.remove("safe/new");
+    shop.write([("cart", "2")]);
+    shop.plan(&callers[1]).success();
+}

@@ -134,3 +134,18 @@ async fn a_value_that_is_too_large_for_a_proxy_holds_up_no_other_key() {
     until_value(&hub.root, "state/small", Some("1")).await;
     until_error(&edge, "state/large is not copied: a proxy").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_edge_keeps_the_writes_that_a_quota_of_its_hub_refuses() {
+    let hub = Hub::start("").await;
+    let (home, edge) = hub.shop("").await;
+    hub.home.run("quota set state/sales --keys 1".split(' '));
+    edge.put("state/sales/1", "1").await;
+    until_value(&hub.root, "state/sales/1", Some("1")).await;
+    edge.put("state/sales/2", "2").await;
+    until_error(&edge, "state/sales has 1 of 1 keys").await;
+    edge.stop().await;
+    let edge = home.start_ready().await;
+    edge.delete("state/sales/1").await;
+    until_value(&hub.root, "state/sales/2", Some("2")).await;
+}

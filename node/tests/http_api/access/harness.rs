@@ -131,6 +131,12 @@ impl SecuredNode {
         crate::wait::until(line, has_line).await;
     }
 
+    /// The cause of the node's problem with this code.
+    pub(crate) async fn problem(&self, code: &str) -> Option<String> {
+        let problems = self.running.node.problems().await.to_api();
+        problems.into_iter().find(|problem| problem.code == code).map(|problem| problem.cause)
+    }
+
     /// Returns the ID of a token.
     pub(crate) async fn id_of(&self, token: &str) -> String {
         let whoami = self.call(token, "GET /api/whoami", "").await.expect(200);

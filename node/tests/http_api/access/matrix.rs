@@ -40,7 +40,7 @@ fn example(route: &Route, token: &str, is_member: bool) -> Example {
         | "consul_agent" | "consul_leader" | "consul_datacenters" | "consul_services"
         | "console" | "console_file" | "list_sign_ins" | "list_recent" | "list_retentions"
         | "list_schemas" | "list_violations" | "read_schema" | "list_edges" | "cluster_upgrade"
-        | "list_enrolments" | "cluster_store" => (nothing(), 200),
+        | "read_usage" | "list_quotas" | "list_enrolments" | "cluster_store" => (nothing(), 200),
         "sign_in" => {
             let code = json!({
                 "issuer": "https://nobody.example",
@@ -57,6 +57,7 @@ fn example(route: &Route, token: &str, is_member: bool) -> Example {
             (nothing(), 200)
         }
         "erase_history" => (("?dry_run", String::new()), 200),
+        "set_quota" => (("", r#"{"max_keys":1000}"#.to_owned()), 204),
         "set_retention" => (("", r#"{"period":"1d"}"#.to_owned()), 204),
         "set_schema" | "validate_value" => (("", "{}".to_owned()), 200),
         "invite_edge" => (("", r#"{"pull":["home"]}"#.to_owned()), 200),
@@ -74,6 +75,7 @@ fn example(route: &Route, token: &str, is_member: bool) -> Example {
         | "add_group_member"
         | "remove_group_member"
         | "delete_retention"
+        | "delete_quota"
         | "delete_schema"
         | "revoke_token" => (nothing(), 204),
         "cluster_status" | "cluster_sync" if is_member => (nothing(), 200),
@@ -333,6 +335,9 @@ const SCOPED: &[&str] = &[
     "set_retention",
     "delete_retention",
     "read_schema",
+    "read_usage",
+    "set_quota",
+    "delete_quota",
     "set_schema",
     "delete_schema",
     "validate_value",

@@ -6,8 +6,9 @@ use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use kvs_client::JSON_CONTENT_TYPE;
 use serde::Serialize;
 
-use crate::http::HandlerResult;
+use crate::http::{HandlerResult, Problem};
 use crate::operations::Error;
+use crate::operations::room::Room;
 
 /// Room for all headers of most responses. With less, the map would grow and hash them again.
 const HEADERS: usize = 12;
@@ -15,6 +16,26 @@ const HEADERS: usize = 12;
 /// 200 with a JSON body.
 pub(crate) fn json(body: &impl Serialize) -> HandlerResult {
     json_with_status(StatusCode::OK, body)
+}
+
+/// 200 with a JSON body that may be large. `read` may be called [several times](Room::fill).
+pub(crate) async fn json_within<T: Serialize, E: Into<Problem>, F>(
+    room: Room,
+    mut read: impl FnMut(Room) -> F,
+) -> HandlerResult
+where
+    F: Future<Output = Result<T, E>>,
+{
+    let body = room.fill(|room| {
+        let reading = read(room.clone());
+        async move {
+            let text = serialize(&reading.await.map_err(Into::into)?);
+            room.cover(text.len());
+            Ok::<_, Problem>(text)
+        }
+    });
+    let body = body.await?;
+    Ok(with_type(JSON_CONTENT_TYPE, room.hold(body)))
 }
 
 /// A JSON body with another status.
@@ -74,6 +95,10 @@ impl ListBody {
         fits
     }
 
+    pub(crate) const fn size(&self) -> usize {
+        self.text.len()
+    }
+
     /// Adds an item as JSON if it fits.
     pub(crate) fn add_json(&mut self, item: &impl Serialize) -> bool {
         self.add(&serialize(item))
@@ -107,7 +132,7 @@ impl ListBody {
     }
 }
 
-fn serialize(item: &impl Serialize) -> Vec<u8> {
+pub(crate) fn serialize(item: &impl Serialize) -> Vec<u8> {
     // Items are plain structs, whose serialization cannot fail.
     serde_json::to_vec(item).unwrap_or_default()
 }

@@ -22,6 +22,7 @@ use super::response::{with_body, with_type};
 use super::{condition, short_bytes, validators};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::Error;
+use crate::operations::room::Room;
 use crate::operations::values::{self, offload_if_large};
 
 /// The value in the body of a request.
@@ -29,7 +30,7 @@ pub(crate) async fn from_request(call: &Call) -> Result<Value, Problem> {
     refuse_encoded(call)?;
     let content_type = content_type(call)?;
     let (node, body) = (call.node.clone(), call.body.clone());
-    let built = offload_if_large(body.len(), move || {
+    let built = offload_if_large(call, body.len(), move || {
         values::build(node.database().settings(), content_type, body)
     })
     .await?;
@@ -60,7 +61,12 @@ pub(crate) enum Shape {
 }
 
 /// The response to a read: the value, or 304 if the client has this version.
-pub(crate) fn response(call: &Call, version: &Version, shape: Shape) -> HandlerResult {
+pub(crate) fn response(
+    call: &Call,
+    version: &Version,
+    shape: Shape,
+    room: Option<Room>,
+) -> HandlerResult {
     let Body::Value(value) = &version.body else {
         return Err(Error::Internal(format!("version {} is no value", version.uuid)).into());
     };
@@ -72,7 +78,8 @@ pub(crate) fn response(call: &Call, version: &Version, shape: Shape) -> HandlerR
         *response.status_mut() = StatusCode::NOT_MODIFIED;
     } else {
         set_body_headers(headers, &value.content_type, shape);
-        *response.body_mut() = body(version.uuid, written, value, shape)?.into();
+        let body = body(version.uuid, written, value, shape)?;
+        *response.body_mut() = if let Some(room) = room { room.hold(body) } else { body }.into();
     }
     let headers = response.headers_mut();
     headers.insert(ETAG, tag(version.uuid));

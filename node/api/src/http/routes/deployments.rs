@@ -8,7 +8,7 @@ use kvs_storage::records::Cursor as _;
 use utoipa::openapi::schema::{AdditionalProperties, ObjectBuilder};
 
 use super::keys::batch::parse;
-use crate::http::handler::response::{json, json_with_status};
+use crate::http::handler::response::{json, json_with_status, json_within};
 use crate::http::handler::{acks, json_body};
 use crate::http::openapi::describe::{Description, JSON, one_of, switch, text_like};
 use crate::http::{Call, HandlerResult, Problem};
@@ -24,7 +24,7 @@ pub(crate) async fn deploy(mut call: Call, prefix: Prefix) -> HandlerResult {
     json_body::expect_json(&call, &[], "application/json")?;
     let (node, text) = (call.node.clone(), call.body.clone());
     let parse = move || parse::deployment(&text, node.database().settings());
-    let (fields, items) = offload_if_large(call.body.len(), parse).await??;
+    let (fields, items) = offload_if_large(&call, call.body.len(), parse).await??;
     let request = Request::new(&call, prefix, (fields, &items), &call.body)?;
     if is_dry_run {
         let (changes, refused) = request.preview(&call, items, acks).await?;
@@ -89,7 +89,7 @@ pub(crate) fn describe_list(operation: Description) -> Description {
 pub(crate) async fn read(mut call: Call, prefix: Prefix) -> HandlerResult {
     let id = call.query.take("id");
     call.query.finish()?;
-    json(&list::details(&call, prefix, id).await?)
+    json_within(call.room(), |room| list::details(&call, prefix.clone(), id.clone(), room)).await
 }
 
 pub(crate) fn describe_read(operation: Description) -> Description {

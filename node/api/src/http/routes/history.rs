@@ -15,7 +15,7 @@ use uuid::Uuid;
 
 use super::keys::kv;
 use crate::http::handler::query::MAX_ITEMS;
-use crate::http::handler::response::json;
+use crate::http::handler::response::json_within;
 use crate::http::handler::{acks, condition, json_body, value};
 use crate::http::openapi::describe::{AFTER, Description, count, text};
 use crate::http::{Call, HandlerResult};
@@ -28,6 +28,15 @@ pub(crate) async fn list(mut call: Call, key: Key) -> HandlerResult {
         call.query.take("after").map(|text| RevisionCursor::from_text(&text)).transpose()?;
     call.query.finish()?;
     history::check_enabled(&call)?;
+    json_within(call.room(), |_| page(&call, &key, after, limit)).await
+}
+
+async fn page(
+    call: &Call,
+    key: &Key,
+    after: Option<RevisionCursor>,
+    limit: usize,
+) -> Result<Page<full::Revision>, Error> {
     let (of_key, oldest) = (key.clone(), call.database().oldest_revision());
     let reading = call.view(move |view| {
         let (mut page, mut last) = (None, None::<RevisionCursor>);
@@ -46,14 +55,14 @@ pub(crate) async fn list(mut call: Call, key: Key) -> HandlerResult {
         Ok(page)
     });
     let Some(mut page) = reading.await? else {
-        denial::record_if_hidden(&call, &key).await;
-        return Err(Error::Absent(Absence::NeverWritten).into());
+        denial::record_if_hidden(call, key).await;
+        return Err(Error::Absent(Absence::NeverWritten));
     };
     for item in &mut page.items {
         let author = item.author.map(UserId::new);
         item.author_name = history::author_name(call.database(), &call.caller, author);
     }
-    json(&page)
+    Ok(page)
 }
 
 pub(crate) fn describe_list(operation: Description) -> Description {

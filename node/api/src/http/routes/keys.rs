@@ -8,3 +8,4 @@ pub(crate) mod listing;
 pub(crate) mod metadata;
 pub(crate) mod schemas;
 pub(crate) mod transfer;
+pub(crate) mod usage;

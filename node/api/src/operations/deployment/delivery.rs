@@ -1,15 +1,16 @@
 //! Reports which nodes and edges have confirmed a deployment. Whoever has sent no receipt lacks it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kvs_client::NodeDelivery;
 use kvs_client::full::{Delivery, DeploymentKind, DeploymentLimits};
-use kvs_core::{Key, NodeId, Prefix, Right, UnixMillis};
+use kvs_core::{Key, Kind, NodeId, Prefix, Right, UnixMillis};
 use kvs_runtime::database::deployments::DeployedPrefix;
 use kvs_storage::records::View;
 use kvs_storage::records::deployments::StoredEntry;
 
 use super::{checked_prefix, describe, edges, find, read, revert, withheld};
+use crate::operations::acks::{AckParameters, Acks};
 use crate::operations::{Context, Error, history};
 
 /// The delivery of a deployment, by default of the current one. `verifies` also compares the keys with the current one.
@@ -56,7 +57,10 @@ pub(crate) async fn status(
         }
         None => Vec::new(),
     };
+    let lacking_acks =
+        if verifies { lacking_acks(context, prefix.clone()).await? } else { BTreeMap::new() };
     Ok(Delivery {
+        lacking_acks,
         deployment: asked.map(|asked| describe(context, &prefix, asked)),
         current: deployed.current_id().map(str::to_owned),
         drifted: drift.as_ref().map(Option::is_some),
@@ -86,6 +90,31 @@ fn drift(
         current.intent.origin.as_ref().filter(|_| current.entry.content != current.intent.content);
     let origin = origin.map(|id| view.deployment(prefix, id)).transpose()?.flatten();
     Ok(Some(revert::differing_keys(view, prefix, origin.as_ref().unwrap_or(current), oldest)?))
+}
+
+/// See [`Delivery::lacking_acks`]. A caller who may only read cannot learn this from a dry run.
+async fn lacking_acks(
+    context: &Context,
+    prefix: Key,
+) -> Result<BTreeMap<String, Option<String>>, Error> {
+    let governing = read(context, move |view| {
+        let mut readable = Vec::new();
+        for key in view
+            .keys_below(Kind::Meta, &prefix, None, usize::MAX)?
+            .items
+            .into_iter()
+            .chain([prefix])
+        {
+            readable.extend(view.may_read_metadata(&key)?.then_some(key));
+        }
+        Ok(readable)
+    });
+    let mut refusals = BTreeMap::new();
+    for key in governing.await? {
+        let checked = Acks::check(context, AckParameters::default(), std::iter::once(&key)).await;
+        refusals.insert(key.to_string(), checked.err().map(|error| error.to_string()));
+    }
+    Ok(if refusals.values().any(Option::is_some) { refusals } else { BTreeMap::new() })
 }
 
 fn limits(context: &Context) -> DeploymentLimits {

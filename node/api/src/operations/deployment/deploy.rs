@@ -9,7 +9,7 @@ use kvs_storage::local;
 use super::plan::{Known, Plan, Source, Step};
 use super::records::Prepared;
 use super::schemas::SchemaChanges;
-use super::{Room, check_id, check_may_manage, checked_prefix, describe, find, read};
+use super::{ShownValues, check_id, check_may_manage, checked_prefix, describe, find, read};
 use crate::operations::acks::{AckParameters, Acks};
 use crate::operations::write::{self, Atomic, key_of};
 use crate::operations::{Context, Error, history};
@@ -64,18 +64,18 @@ impl Request {
         acks: AckParameters,
     ) -> Result<(Vec<DeploymentChange>, Vec<(Key, Error)>), Error> {
         let Prepared { plan, schemas, .. } = self.prepare(context, items).await?;
-        plan.check_replaced_size()?;
+
         Acks::check(context, acks, plan.intents.iter().map(key_of)).await?;
-        let atomic = Atomic::new(plan.intents)?;
-        let refusals = write::dry_run(context, atomic.intents(), &schemas.new).await?;
-        let shows_values = self.fields.undo.is_some() || self.fields.restore.is_some();
-        let mut room = if shows_values { Room::of(context) } else { Room(0) };
+        let atomic = Atomic::new(plan.intents)?.of_deployment(schemas.new, self.is_revert());
+        let refusals =
+            write::dry_run(context, atomic.intents(), &atomic.together(context).await?).await?;
+        let mut shown = if self.is_revert() { ShownValues::of(context) } else { ShownValues(0) };
         let (mut changes, mut refused) = (Vec::new(), Vec::new());
         for ((step, refusal), intent) in plan.steps.into_iter().zip(refusals).zip(atomic.intents())
         {
             let Step { change, before, restored, failed } = step;
             refused.extend(refusal.or(failed).map(|error| (intent.key.clone(), error)));
-            let [before, after] = [before, restored].map(|version| room.take(&version?));
+            let [before, after] = [before, restored].map(|version| shown.take(&version?));
             let (key, action) = (change.key, change.action);
             changes.push(DeploymentChange { key, action, uuid: None, before, after });
         }
@@ -141,7 +141,8 @@ impl Request {
         if !prepared.schemas.new.is_empty() {
             context.session.note_rules();
         }
-        let atomic = Atomic::new(prepared.plan.intents)?.with_schemas(prepared.schemas.new);
+        let atomic = Atomic::new(prepared.plan.intents)?
+            .of_deployment(prepared.schemas.new, self.is_revert());
         match atomic.commit(context, &records).await {
             Err(Error::Precondition(_)) => {
                 let deployed = context.database().deployments().of(&self.prefix);
@@ -184,6 +185,10 @@ impl Request {
             None => SchemaChanges::setting(context, &self.prefix, &self.fields.schemas).await?,
         };
         Ok(Prepared { request: self, deployed, plan, schemas, list, retention })
+    }
+
+    const fn is_revert(&self) -> bool {
+        self.fields.undo.is_some() || self.fields.restore.is_some()
     }
 
     fn check_turn(&self, deployed: &DeployedPrefix) -> Result<(), Error> {

@@ -9,7 +9,8 @@ use kvs_core::{Key, Prefix, RecordId, Right, UnixMillis};
 use kvs_storage::records::deployments::ChangedKey;
 use kvs_storage::records::{Cursor, View};
 
-use super::{Room, checked_prefix, describe, find, read, revert};
+use super::{ShownValues, checked_prefix, describe, find, read, revert};
+use crate::operations::room::Room;
 use crate::operations::{Context, Error, scopes};
 
 /// The place of a deployment in a list: its time, prefix and id.
@@ -89,17 +90,22 @@ pub(crate) async fn details(
     context: &Context,
     prefix: Prefix,
     id: Option<String>,
+    room: Room,
 ) -> Result<DeploymentDetails, Error> {
     let prefix = checked_prefix(context, prefix, &[Right::Read])?;
     let current = context.database().deployments().of(&prefix).current.map(|current| current.id);
     let id = id.or(current).ok_or(Error::NoDeployment(None))?;
-    let (of_prefix, mut room) = (prefix.clone(), Room::of(context));
+    let (of_prefix, mut shown) = (prefix.clone(), ShownValues::of(context));
     let oldest = context.database().oldest_revision();
     let (stored, changes) = read(context, move |view| {
         let stored = find(view, &of_prefix, &id)?;
         let mut changes = Vec::new();
         for change in view.changed_keys(&of_prefix, &id)?.unwrap_or_default() {
-            changes.extend(with_values(view, change, (stored.at, oldest), &mut room)?);
+            let before = shown.0;
+            changes.extend(with_values(view, change, (stored.at, oldest), &mut shown)?);
+            if !room.take(before - shown.0) {
+                break;
+            }
         }
         Ok((stored, changes))
     })
@@ -112,7 +118,7 @@ fn with_values(
     view: &View<'_>,
     change: ChangedKey,
     (at, oldest): (UnixMillis, UnixMillis),
-    room: &mut Room,
+    shown: &mut ShownValues,
 ) -> Result<Option<DeploymentChange>, Error> {
     let key = Key::client(&change.key)?;
     let newest = view.row(&RecordId::value(key.clone()))?.map(|(_, version)| version.head());
@@ -121,7 +127,7 @@ fn with_values(
     }
     let mut value = |id: Option<_>| {
         let version = id.map(|id| revert::version(view, &key, id, oldest)).transpose()?;
-        Ok::<_, Error>(version.flatten().and_then(|version| room.take(&version)))
+        Ok::<_, Error>(version.flatten().and_then(|version| shown.take(&version)))
     };
     let after = Some((change.after, at)).filter(|_| change.action != ChangeAction::Delete);
     let (before, after) = (value(change.before)?, value(after)?);

@@ -1,6 +1,6 @@
 //! Finds what a deployment changes, on one snapshot.
 
-use kvs_client::ChangeAction;
+use kvs_client::{ChangeAction, MAX_ATOMIC_BYTES};
 use kvs_core::{Body, Condition, Key, Prefix, UnixMillis, Version};
 use kvs_runtime::database::deployments::CurrentDeployment;
 use kvs_storage::records::deployments::{ChangedKey, StoredEntry};
@@ -10,6 +10,9 @@ use kvs_storage::writer::MAX_REPLACED_BYTES;
 use super::{find, revert};
 use crate::operations::write::{Atomic, Change, Intent};
 use crate::operations::{Denial, Error};
+
+/// Replaced values are kept for a preview only up to this total, which fills its response.
+const KEPT_BYTES: usize = 2 * MAX_ATOMIC_BYTES;
 
 /// Where the changes of a deployment come from.
 pub(super) enum Source {
@@ -73,6 +76,8 @@ pub(super) struct Plan {
     /// The prefix with these changes.
     pub(super) content: Content,
     pub(super) undone: Option<StoredEntry>,
+    /// The stored size of the values that it replaces.
+    replaced_bytes: usize,
 }
 
 impl Plan {
@@ -143,6 +148,7 @@ impl Plan {
             found: content.hash,
             content,
             undone: None,
+            replaced_bytes: 0,
         };
         wanted.into_iter().try_for_each(|wanted| plan.add(view, wanted))?;
         Ok(plan)
@@ -164,19 +170,6 @@ impl Plan {
         Ok(true)
     }
 
-    /// The writer has this limit, and a dry run does not reach it.
-    pub(super) fn check_replaced_size(&self) -> Result<(), Error> {
-        let sizes = self.steps.iter().map(|step| match &step.before {
-            Some(Version { body: Body::Value(value), .. }) => value.stored_len(),
-            _ => 0,
-        });
-        if sizes.sum::<usize>() > MAX_REPLACED_BYTES {
-            Err(Atomic::REPLACES_TOO_MUCH)
-        } else {
-            Ok(())
-        }
-    }
-
     fn add(&mut self, view: &View<'_>, wanted: Wanted) -> Result<(), Error> {
         let Wanted { mut intent, restored } = wanted;
         let before = view.current(&intent.key)?.ok();
@@ -188,6 +181,13 @@ impl Plan {
             (None, _) => ChangeAction::Create,
             (Some(_), _) => ChangeAction::Change,
         };
+        if let Some(Version { body: Body::Value(value), .. }) = &before {
+            self.replaced_bytes += value.stored_len();
+        }
+        // The writer has this limit too, but a dry run does not reach it.
+        if self.replaced_bytes > MAX_REPLACED_BYTES {
+            return Err(Atomic::REPLACES_TOO_MUCH);
+        }
         if let Some(before) = &before {
             self.content.hash.remove(&intent.key, &before.body)?;
         }
@@ -199,6 +199,7 @@ impl Plan {
         let change =
             ChangedKey { key: intent.key.to_string(), action, before: found, after: intent.id };
         let failed = (!holds).then(|| Error::Precondition(found.map(|(id, _)| id)));
+        let before = before.filter(|_| self.replaced_bytes <= KEPT_BYTES);
         self.steps.push(Step { change, before, restored, failed });
         self.intents.push(intent);
         Ok(())

@@ -24,7 +24,7 @@ pub(crate) type Logged = Change<ChangesCursor>;
 
 /// A caller that is an edge of this store.
 pub(crate) struct InvitedCaller<'a> {
-    pub(super) context: &'a Context,
+    pub(crate) context: &'a Context,
     pub(super) user: UserId,
     pub(super) terms: Arc<Terms>,
 }

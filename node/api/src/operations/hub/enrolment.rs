@@ -6,10 +6,10 @@ use std::time::Duration;
 use kvs_core::account::{Name, Revoked, User};
 use kvs_core::{ScopeSet, UnixMillis, UserId};
 use kvs_edge::fleet::{Enrolment, Issued, NewEnrolment, matches};
-use kvs_edge::invitation::{Grant, NAME_PLACEHOLDER, hash_secret};
+use kvs_edge::invitation::hash_secret;
 use kvs_runtime::database::edges::terms::{EnrolmentTerms, Secret, Terms};
 use kvs_runtime::database::edges::{EdgeRecord, KnownEdges};
-use kvs_runtime::node::accounts::{AccountAdmin, AccountError};
+use kvs_runtime::node::accounts::{AccountAdmin, AccountError, widest_scopes};
 use kvs_runtime::node::edge::check_route;
 use uuid::Uuid;
 
@@ -40,7 +40,7 @@ pub(crate) async fn create(
     check_route(&route).map_err(invalid)?;
     terms::check_format(context)?;
     let admin = AccountAdmin::for_caller(&context.node, &context.caller);
-    admin.check_manages_edge(None, &widest_scopes(&grant)?)?;
+    admin.check_manages_edge(None, &widest_scopes(&grant).map_err(invalid)?)?;
 
     let _turn = context.database().edges().turn_of_administrators().await;
     let is_enrolment =
@@ -64,17 +64,6 @@ pub(crate) async fn create(
     let enrolment = EnrolmentTerms { terms, names, secret_hash, uses, expires };
     super::save(context, &[EdgeRecord::Enrolment(user.id, enrolment)]).await?;
     Ok(issued)
-}
-
-/// The scopes that cover those of any device: each ends before the part of its prefix that has the name.
-pub(super) fn widest_scopes(template: &Grant) -> Result<ScopeSet, Error> {
-    let widen = |mut scope: String| {
-        if let Some((before, _)) = scope.split_once(NAME_PLACEHOLDER) {
-            scope.truncate(before.rfind('/').or_else(|| before.find(':')).unwrap_or(0));
-        }
-        scope
-    };
-    ScopeSet::parse(template.scopes().map(widen)).map_err(invalid)
 }
 
 /// Sorted by name.

@@ -10,10 +10,10 @@ use kvs_edge::message::{Changes, Differences, Entry, MAX_KEYS, Outcome, Push, Ra
 use kvs_runtime::database::edges::EdgeRecord;
 use kvs_storage::records::Operation;
 use kvs_storage::records::mirrored::{self, RowRange};
-use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::InvitedCaller;
 use super::access::Logged;
+use crate::operations::room::Room;
 use crate::operations::write::{self, Change, Checked, Intent, Purpose, check_writable};
 use crate::operations::{Error, values};
 
@@ -23,21 +23,18 @@ pub(crate) const ANSWER_BYTES: usize = 256 << 10;
 /// How long a comparison waits for its turn.
 const LONGEST_QUEUE: Duration = Duration::from_secs(20);
 
-/// When all edges return at once, the clients of the hub keep half of its processors.
-async fn turn(turns: &Semaphore) -> Result<SemaphorePermit<'_>, Error> {
-    let turn = tokio::time::timeout(LONGEST_QUEUE, turns.acquire()).await;
-    turn.ok().and_then(Result::ok).ok_or(Error::HubBusy)
-}
-
 pub(crate) async fn compare(
     edge: &InvitedCaller<'_>,
     range: &Range,
     digest: Digest,
-    turns: &Semaphore,
 ) -> Result<Differences, Error> {
     let (reader, rows) =
         (edge.reader(&edge.check(&range.prefix).await?), RowRange::try_from(range)?);
-    let _turn = turn(turns).await?;
+    let turns = &edge.context.database().pools().comparisons;
+    let _turn = turns
+        .take_within(edge.context.caller.subject(), 1, LONGEST_QUEUE)
+        .await
+        .ok_or(Error::HubBusy)?;
     let now = edge.context.database().safe_time();
     let comparing = edge.context.database().view_and_note(&reader, move |view| {
         Ok(view.fingerprints(&rows, ScanLimit::HUB, now)?.differences(&digest))
@@ -48,7 +45,11 @@ pub(crate) async fn compare(
     Ok(differences)
 }
 
-pub(crate) async fn read(edge: &InvitedCaller<'_>, keys: &[String]) -> Result<Vec<Entry>, Error> {
+pub(crate) async fn read(
+    edge: &InvitedCaller<'_>,
+    keys: &[String],
+    room: Room,
+) -> Result<Response, Error> {
     let (mut entries, mut bytes) = (Vec::new(), 0);
     for key in keys.iter().take(MAX_KEYS) {
         tokio::task::consume_budget().await;
@@ -56,11 +57,11 @@ pub(crate) async fn read(edge: &InvitedCaller<'_>, keys: &[String]) -> Result<Ve
         edge.check(key).await?;
         bytes += entry.size();
         entries.push(edge.context.node.pass_on(entry).await?);
-        if bytes >= ANSWER_BYTES {
+        if !room.cover(bytes) || bytes >= ANSWER_BYTES {
             break;
         }
     }
-    Ok(entries)
+    Ok(Response::Read(entries))
 }
 
 pub(crate) async fn write(

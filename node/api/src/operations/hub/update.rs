@@ -8,10 +8,9 @@ use kvs_edge::fleet::{EdgeUpdate, Route, UpdatedEdge, UpdatedEdges, matches};
 use kvs_edge::invitation::{Grant, MAX_PREFIXES, NAME_PLACEHOLDER};
 use kvs_runtime::database::edges::EdgeRecord;
 use kvs_runtime::database::edges::terms::{EnrolmentTerms, StoredRoute, Terms};
-use kvs_runtime::node::accounts::{AccountAdmin, UserChange};
+use kvs_runtime::node::accounts::{AccountAdmin, UserChange, widest_scopes};
 use kvs_runtime::node::edge::check_route;
 
-use super::enrolment::widest_scopes;
 use super::terms::{self, invalid, known};
 use crate::operations::{Context, Error};
 
@@ -97,8 +96,8 @@ impl Plan {
         if self.enrolment.is_some() {
             self.terms.grant = update.apply(NAME_PLACEHOLDER, old.clone()).map_err(refused)?;
             self.terms.grant.check_template().map_err(refused)?;
-            admin.check_manages_edge(None, &widest_scopes(&old)?)?;
-            admin.check_manages_edge(None, &widest_scopes(&self.terms.grant)?)?;
+            admin.check_manages_edge(None, &widest_scopes(&old).map_err(invalid)?)?;
+            admin.check_manages_edge(None, &widest_scopes(&self.terms.grant).map_err(invalid)?)?;
         } else {
             self.terms.set_grant(update.apply(name, old.clone()).map_err(refused)?);
             self.end_blocked_pushes(context, &old);

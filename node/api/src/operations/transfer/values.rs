@@ -44,8 +44,10 @@ impl Transfer<'_> {
 
     /// Finds what would make [`Self::write_values`] fail, and changes nothing.
     pub(super) async fn check_values(&self, entries: &[Entry]) -> Result<(), Error> {
+        // They keep their room in the quotas, which the later ones cannot have too.
+        let mut copies = Vec::new();
         for entry in entries {
-            self.prepare_copy(entry, Pass::Check).await?;
+            copies.push(self.prepare_copy(entry, Pass::Check).await?);
             self.prepare_delete(entry).await?;
         }
         self.required_acks(entries).await.map(drop)

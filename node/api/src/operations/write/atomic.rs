@@ -6,8 +6,8 @@ use kvs_core::{Condition, RecordId};
 use kvs_storage::writer::{Aborted, Applied, MAX_REPLACED_BYTES, Receipt, Write, WriteError};
 
 use super::commit::{is_outdated, outcome};
-use super::prepare::prepare_with;
-use super::{Change, Intent, check_writable, read_ahead};
+use super::prepare::{Pending, Together, prepare_with};
+use super::{Change, Intent, check_writable, quota, read_ahead};
 use crate::operations::schemas::NewSchema;
 use crate::operations::{Context, Error};
 
@@ -15,6 +15,7 @@ use crate::operations::{Context, Error};
 pub(crate) struct Atomic {
     intents: Vec<Intent>,
     schemas: Vec<NewSchema>,
+    is_revert: bool,
 }
 
 impl Atomic {
@@ -36,12 +37,17 @@ impl Atomic {
                 intent.change = Change::Tombstone;
             }
         }
-        Ok(Self { intents, schemas: Vec::new() })
+        Ok(Self { intents, schemas: Vec::new(), is_revert: false })
     }
 
     /// The records of these schemas must be among those that are committed.
-    pub(crate) fn with_schemas(self, schemas: Vec<NewSchema>) -> Self {
-        Self { schemas, ..self }
+    pub(crate) fn of_deployment(self, schemas: Vec<NewSchema>, is_revert: bool) -> Self {
+        Self { schemas, is_revert, ..self }
+    }
+
+    pub(crate) async fn together(&self, context: &Context) -> Result<Together, Error> {
+        let deleted = quota::deleted_keys(context, &self.intents).await?;
+        Ok(Together { schemas: self.schemas.clone(), deleted, is_revert: self.is_revert })
     }
 
     pub(crate) const fn check_size(keys: usize, bytes: usize) -> Result<(), Error> {
@@ -85,7 +91,7 @@ impl Atomic {
         let mut attempts = context.database().attempts();
         loop {
             check_writable(&context.node)?;
-            let (mut writes, derived) = self.prepare(context).await?;
+            let (mut writes, pending) = self.prepare(context).await?;
             writes.extend_from_slice(records);
             let (index, error) =
                 match attempts.write_atomic(context.caller.subject(), writes).await? {
@@ -99,7 +105,11 @@ impl Atomic {
                     Err(Aborted::Refused(index, error)) => (index, error),
                     Err(Aborted::TooLarge) => return Err(Self::REPLACES_TOO_MUCH),
                 };
-            if !derived.get(index).is_some_and(|is_derived| is_outdated(Err(error), *is_derived)) {
+            if !pending
+                .into_iter()
+                .nth(index)
+                .is_some_and(|it| is_outdated(Err(error), it.is_condition_derived))
+            {
                 return Err(self.refusal(context, index, error).await);
             }
             let locked = self.intents.iter().map(|intent| RecordId::value(intent.key.clone()));
@@ -107,17 +117,17 @@ impl Atomic {
         }
     }
 
-    /// Returns the writes, and for each whether its condition is derived from what was read.
-    async fn prepare(&self, context: &Context) -> Result<(Vec<Write>, Vec<bool>), Error> {
-        let (mut writes, mut derived) = (Vec::new(), Vec::new());
+    async fn prepare(&self, context: &Context) -> Result<(Vec<Write>, Vec<Pending>), Error> {
+        let (mut writes, mut all_pending, together) =
+            (Vec::new(), Vec::new(), self.together(context).await?);
         for (index, intent) in self.intents.iter().enumerate() {
             let refused = |error: Error| error.of_item(index, intent.key.as_str());
-            let (write, is_derived) =
-                prepare_with(context, intent, &self.schemas).await.map_err(refused)?.into_parts();
+            let (write, pending) =
+                prepare_with(context, intent, &together).await.map_err(refused)?.into_parts();
             writes.push(context.session.add_context(&context.node, write));
-            derived.push(is_derived);
+            all_pending.push(pending);
         }
-        Ok((writes, derived))
+        Ok((writes, all_pending))
     }
 
     async fn refusal(&self, context: &Context, index: usize, error: WriteError) -> Error {

@@ -30,15 +30,16 @@ where
     let mut attempts = context.database().attempts();
     loop {
         let (write, found) = plan().await?;
-        let Some((write, is_derived)) = write.map(Checked::into_parts) else {
+        let Some((write, pending)) = write.map(Checked::into_parts) else {
             return Ok((None, found));
         };
         let kind = write.record.kind;
         let result =
             send(context, &attempts, vec![write]).await?.pop().ok_or_else(not_committed)?;
-        if is_written(result)? || !is_outdated(result, is_derived) {
+        if is_written(result)? || !is_outdated(result, pending.is_condition_derived) {
             return Ok((Some(result), found));
         }
+        drop(pending);
         attempts.retry(vec![RecordId { kind, key: key.clone() }]).await?;
     }
 }
@@ -86,17 +87,17 @@ async fn commit_pending(
         };
         match preparing.await {
             Ok(write) => {
-                let (write, is_derived) = write.into_parts();
+                let (write, pending) = write.into_parts();
                 writes.push(write);
-                written.push((intent, is_derived, slot));
+                written.push((intent, pending, slot));
             }
             Err(error) => *slot = Some(Err(context.record_denial(error, Some(&intent.key)))),
         }
     }
     let results = send(context, attempts, writes).await?;
     let mut is_unchanged = true;
-    for ((intent, is_derived, slot), result) in written.into_iter().zip(results) {
-        if is_outdated(result, is_derived) {
+    for ((intent, pending, slot), result) in written.into_iter().zip(results) {
+        if is_outdated(result, pending.is_condition_derived) {
             is_unchanged = false;
         } else {
             *slot = Some(outcome(context, intent, result).await);
@@ -118,8 +119,8 @@ pub(crate) async fn submit_after(
     writes: Vec<Checked>,
 ) -> Result<Vec<bool>, Error> {
     debug_assert!(record.iter().all(|write| write.record.key.is_system()));
-    let writes =
-        record.into_iter().chain(writes.into_iter().map(|write| write.into_parts().0)).collect();
+    let (writes, _pending): (Vec<_>, Vec<_>) = writes.into_iter().map(Checked::into_parts).unzip();
+    let writes = record.into_iter().chain(writes).collect();
     let results = send(context, &context.database().attempts(), writes).await?;
     results.into_iter().map(is_written).collect()
 }

@@ -27,9 +27,11 @@ pub(super) async fn patched(
     }
     let (node, patch) = (context.node.clone(), patch.clone());
     let size = stored.len() + patch.len();
-    offload_if_large(size, move || apply_patch(node.database().settings(), &stored, &patch))
-        .await?
-        .map(Body::Value)
+    offload_if_large(context, size, move || {
+        apply_patch(node.database().settings(), &stored, &patch)
+    })
+    .await?
+    .map(Body::Value)
 }
 
 fn apply_patch(settings: &Settings, stored: &Value, patch: &Bytes) -> Result<Value, Error> {

@@ -1,31 +1,54 @@
 //! Turns what a caller wants into a write that is allowed.
 
 use kvs_core::access::Action;
-use kvs_core::{Body, Command, Condition, Expiry, Kind, PermissionGuard, RecordId, Right};
+use kvs_core::{Body, Command, Condition, Expiry, Key, Kind, PermissionGuard, RecordId, Right};
+use kvs_storage::quotas::Reservation;
 use kvs_storage::writer::Write;
 
 use super::patch::patched;
-use super::{Change, Intent, Purpose};
+use super::{Change, Intent, Purpose, quota};
 use crate::operations::key_access::{self, RestoredRevision, WriteNeeds};
 use crate::operations::schemas::NewSchema;
 use crate::operations::{Context, Error, absence, schemas, values};
 
-/// A write that its caller may make, and whose value meets the schemas of its key.
+/// A write that its caller may make, and whose value meets the schemas and the quotas of its key.
 pub(crate) struct Checked {
     write: Write,
-    /// Whether the condition is the state that was read for this write, and not one that the client has set.
-    is_condition_derived: bool,
+    pending: Pending,
 }
 
+/// What is kept of a write until the writer has answered.
+pub(super) struct Pending {
+    /// Whether the condition is the state that was read for this write, and not one that the client has set.
+    pub(super) is_condition_derived: bool,
+    _reservations: Vec<Reservation>,
+}
+
+/// What is committed together with a write.
+pub(crate) struct Together {
+    pub(super) schemas: Vec<NewSchema>,
+    /// Keys that leave their quotas.
+    pub(super) deleted: Vec<Key>,
+    /// Whether it takes a deployment back. No quota may keep a team from that.
+    pub(super) is_revert: bool,
+}
+
+/// A write on its own.
+pub(crate) static ALONE: Together =
+    Together { schemas: Vec::new(), deleted: Vec::new(), is_revert: false };
+
 impl Checked {
-    /// A write of metadata, a schema, a retention period or an erasure, which have checks of their own.
+    /// A write of metadata, a rule or an erasure, which have checks of their own.
     pub(in crate::operations) fn rule(record: RecordId, command: Command) -> Self {
         debug_assert!(record.kind == Kind::Meta || record.key.is_system());
-        Self { write: Write { record, command }, is_condition_derived: true }
+        Self {
+            write: Write { record, command },
+            pending: Pending { is_condition_derived: true, _reservations: Vec::new() },
+        }
     }
 
-    pub(super) fn into_parts(self) -> (Write, bool) {
-        (self.write, self.is_condition_derived)
+    pub(super) fn into_parts(self) -> (Write, Pending) {
+        (self.write, self.pending)
     }
 }
 
@@ -34,14 +57,13 @@ pub(crate) fn prepare(
     context: &Context,
     intent: &Intent,
 ) -> impl Future<Output = Result<Checked, Error>> {
-    prepare_with(context, intent, &[])
+    prepare_with(context, intent, &ALONE)
 }
 
-/// The caller must commit the `new` schemas together with the write.
 pub(super) async fn prepare_with(
     context: &Context,
     intent: &Intent,
-    new: &[NewSchema],
+    together: &Together,
 ) -> Result<Checked, Error> {
     let Intent { key, change, condition, id, purpose } = intent;
     check_known(context, intent).await?;
@@ -67,8 +89,12 @@ pub(super) async fn prepare_with(
             (guard, put(Box::pin(patched(context, *current, patch, condition)).await?, unchanged))
         }
     };
-    if let Command::Put { body, .. } = &command {
-        schemas::enforce(context, key, body, new).await?;
+    let mut reservations = Vec::new();
+    if let Command::Put { body: body @ Body::Value(value), .. } = &command {
+        schemas::enforce(context, key, body, &together.schemas).await?;
+        if !together.is_revert {
+            reservations = quota::reserve(context, key, value, &together.deleted).await?;
+        }
     }
     let mut command = command.guarded(guard);
     if let Purpose::Rollback { earlier, .. } = *purpose {
@@ -78,7 +104,7 @@ pub(super) async fn prepare_with(
         matches!((change, purpose), (Change::Patch(_), _) | (_, Purpose::Copy(_)));
     Ok(Checked {
         write: Write { record: RecordId::value(key.clone()), command },
-        is_condition_derived,
+        pending: Pending { is_condition_derived, _reservations: reservations },
     })
 }
 

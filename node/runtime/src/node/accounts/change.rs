@@ -43,6 +43,7 @@ pub struct AccountAdmin<'a> {
     pub(super) node: &'a Arc<Node>,
     pub(super) scopes: ScopeSet,
     pub(super) user: Option<UserId>,
+    pub(super) groups: Vec<GroupId>,
     /// The caller as the audit log names them.
     subject: Subject,
 }
@@ -50,13 +51,21 @@ pub struct AccountAdmin<'a> {
 impl<'a> AccountAdmin<'a> {
     /// The route must have checked that `caller` may make changes of this kind.
     pub fn for_caller(node: &'a Arc<Node>, caller: &Caller) -> Self {
-        Self { node, scopes: caller.scopes(), user: caller.user(), subject: caller.subject() }
+        let groups =
+            caller.authenticated().map(|user| user.rights.groups.clone()).unwrap_or_default();
+        Self {
+            node,
+            scopes: caller.scopes(),
+            user: caller.user(),
+            groups,
+            subject: caller.subject(),
+        }
     }
 
     /// For changes that the node makes itself.
     pub(super) fn for_node(node: &'a Arc<Node>) -> Self {
         let scopes = ScopeSet::everything();
-        Self { node, scopes, user: None, subject: Subject::Node }
+        Self { node, scopes, user: None, groups: Vec::new(), subject: Subject::Node }
     }
 }
 
@@ -120,11 +129,7 @@ impl AccountAdmin<'_> {
             let mut changed = user.clone();
             changed.scopes = change.scopes.clone().unwrap_or(changed.scopes);
             changed.disabled = change.disabled.unwrap_or(changed.disabled);
-            let (before, after) = {
-                let directory = self.node.database().authenticator().directory();
-                (directory.scopes_of(&user), directory.scopes_of(&changed))
-            };
-            may_change(&self.scopes, &before, &after)?;
+            may_change(&self.scopes, &self.reach_of(&user), &self.reach_of(&changed))?;
             let given = [
                 change.scopes.as_ref().map(|_| Field::Scopes),
                 change.disabled.map(|_| Field::Disabled),
@@ -177,12 +182,9 @@ impl AccountAdmin<'_> {
             put(&revocation, Condition::Always, self.node.database().now())?,
             delete_account(&AccountPath::User(name.clone()), version)?,
         ];
-        {
-            let directory = self.node.database().authenticator().directory();
-            may_change(&self.scopes, &directory.scopes_of(&user), &ScopeSet::EMPTY)?;
-            for group in directory.groups_of(user.id) {
-                writes.push(delete(&AccountPath::Membership(group.id, user.id))?);
-            }
+        may_change(&self.scopes, &self.reach_of(&user), &ScopeSet::EMPTY)?;
+        for group in self.node.database().authenticator().directory().groups_of(user.id) {
+            writes.push(delete(&AccountPath::Membership(group.id, user.id))?);
         }
         // If the record was changed meanwhile, the revocation deletes the user all the same.
         self.try_write(&self.node.database().attempts(), writes).await.map(drop)
@@ -198,6 +200,7 @@ impl AccountAdmin<'_> {
         loop {
             let (version, group) = self.group_record(name).await?;
             may_change(&self.scopes, &group.scopes, &ScopeSet::EMPTY)?;
+            self.check_modes_of(group.id).await?;
             let mut writes = vec![delete_account(&AccountPath::Group(name.clone()), version)?];
             for user in self.node.database().authenticator().directory().members_of(group.id) {
                 writes.push(delete(&AccountPath::Membership(group.id, user))?);
@@ -220,14 +223,19 @@ impl AccountAdmin<'_> {
         user_name: &Name,
         change: MembershipChange,
     ) -> Result<(), AccountError> {
+        let (user, group) = {
+            let directory = self.node.database().authenticator().directory();
+            (
+                find_user(&directory, user_name, self.node.database().now())?.clone(),
+                find_group(&directory, group_name)?.clone(),
+            )
+        };
+        // Includes the scopes of the group in either case, since a removal revokes them.
+        may_change(&self.scopes, &self.reach_of(&user), &group.scopes)?;
+        self.check_modes_of(group.id).await?;
+        let (group_id, user_id) = (group.id, user.id);
         let write = {
             let directory = self.node.database().authenticator().directory();
-            let user = find_user(&directory, user_name, self.node.database().now())?;
-            let group = find_group(&directory, group_name)?;
-            let (group_id, user_id) = (group.id, user.id);
-            // Includes the scopes of the group in either case, since a removal revokes them.
-            let most = directory.scopes_of(user).union(&group.scopes);
-            may_change(&self.scopes, &most, &most)?;
             if change == MembershipChange::Add {
                 let record =
                     AccountRecord::Membership(GroupMembership { group: group_id, user: user_id });

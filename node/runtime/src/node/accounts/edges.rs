@@ -29,8 +29,7 @@ impl AccountAdmin<'_> {
         // An edge writes its prefixes whatever their modes say.
         let rights = [Right::UpdateUsers, Right::CreateTokens, Right::UpdateResources];
         may_change(&self.scopes, scopes, &rights.map(Scope::of).into_iter().collect())?;
-        let held =
-            existing.map(|user| self.node.database().authenticator().directory().scopes_of(user));
+        let held = existing.map(|user| self.reach_of(user));
         Ok(may_change(&self.scopes, &held.unwrap_or(ScopeSet::EMPTY), &ScopeSet::EMPTY)?)
     }
 

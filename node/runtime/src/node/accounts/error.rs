@@ -2,7 +2,7 @@
 
 use kvs_core::account::{AccountRecordError, MissingScope, Name};
 use kvs_core::token::TtlError;
-use kvs_core::{KeyError, TokenId};
+use kvs_core::{KeyError, Right, TokenId};
 use kvs_storage::writer::{SubmitError, WriteError};
 use thiserror::Error;
 
@@ -14,6 +14,8 @@ pub enum AccountError {
     /// The caller would grant or revoke a scope that they do not have.
     #[error(transparent)]
     MissingScope(#[from] MissingScope),
+    #[error("modes give this group access that requires the scope {0}")]
+    GroupOfModes(Right),
     #[error("there is a {what} {name} already")]
     Exists {
         /// `user` or `group`.

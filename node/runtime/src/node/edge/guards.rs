@@ -24,7 +24,7 @@ pub enum OwnedElsewhere {
 }
 
 /// Missing configuration must not look like empty configuration.
-#[derive(Debug, Error)]
+#[derive(Clone, Debug, Error)]
 pub enum NotCopied {
     #[error("this edge has no complete copy of {0} yet; `kvs edge status` says why")]
     Incomplete(String),

@@ -1,6 +1,8 @@
 //! Problems with the space on the disk, and stores that were set aside.
 
+use kvs_core::quota::unsigned;
 use kvs_storage::store::DiskSpace;
+use kvs_system::format::size;
 
 use super::{Code, Facts, Problem};
 
@@ -12,19 +14,27 @@ pub(super) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
             "on this node's machine, run `kvs cluster merge`, and then `kvs cluster kept --delete`",
         )
     });
-    facts.disk.space.and_then(lack_of_space).into_iter().chain(kept).collect()
+    let lack = facts.disk.space.and_then(lack_of_space).map(|problem| {
+        let Some((prefix, usage)) = facts.node.database.largest_prefix() else { return problem };
+        let [values, history] = [usage.bytes, usage.history].map(|bytes| size(unsigned(bytes)));
+        problem.with_unlogged_detail(format!(
+            "the largest prefix is {prefix}, with {values} of values and {history} of history"
+        ))
+    });
+    lack.into_iter().chain(kept).collect()
 }
 
 fn lack_of_space(space: DiskSpace) -> Option<Problem> {
     let (code, state) = if !space.allows_writes() {
         (Code::DiskFull, "full, so it refuses writes")
-    } else if space.free - space.reserve < space.reserve / 2 {
+    } else if space.is_nearly_full() {
         (Code::DiskNearlyFull, "almost full")
     } else {
         return None;
     };
     let next_step = if space.allows_deletes() {
-        "delete keys that are not needed, or enlarge the disk; no restart is needed"
+        "enlarge the disk, or free what `kvs du` shows: delete keys that are not needed, and shorten the periods of \
+         `kvs retention list`, which keep history also after a delete; no restart is needed"
     } else {
         "enlarge the disk, or move other files off it, since even deletes need space; no restart is needed"
     };

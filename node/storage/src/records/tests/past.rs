@@ -1,5 +1,7 @@
 //! The past on a node that has accepted all writes, and on one that has missed some, against a model that forgets nothing.
 
+mod quotas;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -155,6 +155,7 @@ impl Applier {
         let (_, version) =
             codec::decode_row_value(&Bytes::from(current.value.clone())).map_err(named)?;
         group.outcome.superseded.push(reason);
+        group.has_losers = true;
         let mut revisions = current.local_fields.revisions.clone();
         let encoded = codec::encode(lost, self.format);
         let entry = Entry { id, is_repeated: current.repeats(id, lost) };

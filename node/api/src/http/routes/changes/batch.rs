@@ -7,6 +7,8 @@ use kvs_storage::records::{Change, ChangesCursor, Operation, Present, View};
 use kvs_storage::store::StoreError;
 
 use super::{Encoded, Selection};
+use crate::operations::room::Room;
+use crate::operations::{Context, Error};
 
 /// How many changes are read first if their values are wanted, of which few may fill a batch.
 const FIRST_STEP: usize = 16;
@@ -40,6 +42,8 @@ pub(crate) struct Batch {
     /// Whether the log ended here, and the reader is proven to have every atomic batch of which it has a write. A reader that
     /// [is ahead](ChangesCursor::is_ahead) must keep its later versions for that.
     pub(crate) is_whole: bool,
+    /// `None` if all watchers share the memory of its items.
+    pub(crate) room: Option<Room>,
 }
 
 impl Batch {
@@ -50,8 +54,15 @@ impl Batch {
         from: ChangesCursor,
         present: &Present,
         bounds: Bounds,
+        room: &Room,
     ) -> Result<Option<Self>, StoreError> {
-        let mut batch = Self { items: Vec::new(), next: from, more: true, is_whole: false };
+        let mut batch = Self {
+            items: Vec::new(),
+            next: from,
+            more: true,
+            is_whole: false,
+            room: Some(room.clone()),
+        };
         let mut left = bounds;
         let mut step = if selection.values.is_some() { FIRST_STEP } else { bounds.items };
         while batch.more && left.items > 0 && left.bytes > 0 {
@@ -59,7 +70,8 @@ impl Batch {
             let page = view.changes_since(&selection.prefixes, &batch.next, step, present)?;
             let Some(page) = page else { return Ok(None) };
             let count = page.items.len();
-            let cut = encode(view, selection, page.items, &mut left.bytes, &mut batch.items)?;
+            let cut =
+                encode(view, selection, page.items, (&mut left.bytes, room), &mut batch.items)?;
             batch.more = page.more || cut.is_some();
             batch.is_whole = page.is_whole && cut.is_none();
             batch.next = cut.unwrap_or(page.next);
@@ -71,6 +83,18 @@ impl Batch {
             step *= 4;
         }
         Ok(Some(batch))
+    }
+
+    /// The room for a response with a copy of its items.
+    pub(crate) async fn room_for_copy(&self, context: &Context) -> Result<Room, Error> {
+        if let Some(own) = &self.room {
+            return Ok(own.clone());
+        }
+        let room = Room::new(context.database(), context.caller.subject(), 0);
+        if !room.take(self.items.iter().map(|item| item.encoded.bytes()).sum()) {
+            room.wait().await?;
+        }
+        Ok(room)
     }
 }
 
@@ -93,14 +117,14 @@ impl MirrorCheck {
     }
 }
 
-/// Adds changes to `items` until `room` is used up. Returns the position of the last one if others are left.
+/// Adds changes to `items` until the bytes that are `left` are used up. Returns the position of the last one if others are left.
 ///
 /// The write of a value that has expired is left out if values are wanted. Its expiry follows.
 pub(super) fn encode<P: Clone>(
     view: &View<'_>,
     selection: &Selection,
     changes: Vec<Change<P>>,
-    room: &mut usize,
+    (left, room): (&mut usize, &Room),
     items: &mut Vec<Item<P>>,
 ) -> Result<Option<P>, StoreError> {
     let mut cut = None;
@@ -109,8 +133,8 @@ pub(super) fn encode<P: Clone>(
             return Ok(cut);
         }
         let encoded = Arc::new(Encoded::read(view, &change, selection.values.is_some())?);
-        *room = room.saturating_sub(encoded.bytes());
-        cut = (*room == 0 && !change.is_continued).then(|| change.position.clone());
+        *left = if room.take(encoded.bytes()) { left.saturating_sub(encoded.bytes()) } else { 0 };
+        cut = (*left == 0 && !change.is_continued).then(|| change.position.clone());
         let item = Item { change, encoded };
         if !item.lacks_value(selection) {
             items.push(item);

@@ -26,15 +26,18 @@ pub(super) async fn by_time(
 ) -> HandlerResult {
     let cursors = CursorCipher::of(&call);
     let after: Option<TimePosition> = after.map(|text| cursors.read(text)).transpose()?;
-    let body = call.view(move |view| {
+    let room = call.room();
+    let writing = call.view_within(&room, move |view, room| {
         let prefixes = selection.prefixes.as_slice();
         let page = view.changes_between(prefixes, range, after.as_ref(), bounds.items)?;
-        let (mut items, mut room) = (Vec::new(), bounds.bytes);
-        let next = encode(view, &selection, page.items, &mut room, &mut items)?.or(page.next);
+        let (mut items, mut left) = (Vec::new(), bounds.bytes);
+        let next =
+            encode(view, &selection, page.items, (&mut left, room), &mut items)?.or(page.next);
         let (body, cut) = write(&items, selection.values, bounds.bytes, |at| cursors.write(at))?;
         Ok(body.finish(cut.or(next).map(|next| cursors.write(&next)).as_deref()))
     });
-    Ok(with_type(JSON_CONTENT_TYPE, body.await?))
+    let body = writing.await?;
+    Ok(with_type(JSON_CONTENT_TYPE, room.hold(body)))
 }
 
 pub(super) async fn by_commit(
@@ -56,14 +59,17 @@ pub(super) async fn by_commit(
     }
     let (node, format) = (call.node.clone(), Format::of(&call, &selection, bounds));
     let (mirror, present) = (MirrorCheck::before_read(&node, &selection), node.present());
-    let body = call.view(move |view| {
-        let Some(mut batch) = Batch::read(view, &selection, from, &present, bounds)? else {
+    let room = call.room();
+    let writing = call.view_within(&room, move |view, room| {
+        let Some(mut batch) = Batch::read(view, &selection, from.clone(), &present, bounds, room)?
+        else {
             return Ok(None);
         };
         mirror.after_read(&node, &selection, &mut batch);
         format.write(batch).map(Some)
     });
-    Ok(with_type(JSON_CONTENT_TYPE, body.await?.ok_or(Problem::CursorUnknown)?))
+    let body = writing.await?.ok_or(Problem::CursorUnknown)?;
+    Ok(with_type(JSON_CONTENT_TYPE, room.hold(body)))
 }
 
 /// Answers with the first page that is not empty, or with an empty one when the time is over or the node stops.
@@ -96,7 +102,8 @@ async fn long_poll(
         shown.add(node, timestamp);
     }
     call.session.merge(&shown);
-    let mut response = with_type(JSON_CONTENT_TYPE, format.write(batch)?);
+    let room = batch.room_for_copy(&call).await?;
+    let mut response = with_type(JSON_CONTENT_TYPE, room.hold(format.write(batch)?));
     response.extensions_mut().insert(HeldTime(held));
     Ok(response)
 }

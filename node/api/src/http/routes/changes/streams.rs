@@ -1,9 +1,10 @@
-//! Limits on open streams, which include long polls, per caller and in total.
+//! Limits on open streams, which include long polls, for each caller, for each user and in total.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use kvs_core::audit::Subject;
+use kvs_storage::pool::{Lease, Pool};
 
 use crate::http::Problem;
 use crate::operations::ClientAddress;
@@ -11,17 +12,13 @@ use crate::operations::ClientAddress;
 /// Counts the open streams of a node.
 #[derive(Debug)]
 pub struct Streams {
+    pool: Pool,
     open: Arc<Mutex<Open>>,
     per_caller: usize,
-    total: usize,
 }
 
-#[derive(Debug, Default)]
-struct Open {
-    total: usize,
-    /// Callers without open streams have no entry.
-    by_caller: HashMap<StreamCaller, usize>,
-}
+/// Callers without open streams have no entry.
+type Open = HashMap<StreamCaller, usize>;
 
 /// A user at an address. Neither is enough alone: programs on one machine share the address, and the replicas of a
 /// service share the user.
@@ -32,16 +29,23 @@ type StreamCaller = (Subject, ClientAddress);
 pub struct StreamPermit {
     open: Arc<Mutex<Open>>,
     caller: StreamCaller,
+    _place: Lease,
+}
+
+impl StreamPermit {
+    pub(super) const fn user(&self) -> Subject {
+        self.caller.0
+    }
 }
 
 impl Streams {
-    pub fn new(per_caller: usize, total: usize) -> Self {
-        Self { open: Arc::default(), per_caller, total }
+    pub fn new(per_caller: usize, pool: Pool) -> Self {
+        Self { pool, open: Arc::default(), per_caller }
     }
 
     /// The number of open streams.
     pub fn open(&self) -> usize {
-        lock(&self.open).total
+        self.pool.used()
     }
 
     /// Permits a stream.
@@ -54,29 +58,37 @@ impl Streams {
         let mut open = lock(&self.open);
         // All programs on the admin socket look alike, and they belong to the owner of the node.
         let is_limited = caller.0 != Subject::Socket;
-        if is_limited && open.by_caller.get(&caller).is_some_and(|count| *count >= self.per_caller)
-        {
+        if is_limited && open.get(&caller).is_some_and(|count| *count >= self.per_caller) {
+            self.pool.note_refusal();
             return full("this caller", self.per_caller, "limits.streams_per_caller");
         }
-        if open.total >= self.total {
-            return full("this node", self.total, "limits.streams_total");
-        }
-        open.total += 1;
-        *open.by_caller.entry(caller).or_default() += 1;
-        Ok(StreamPermit { open: self.open.clone(), caller })
+        let Some(place) = self.pool.try_take(caller.0, 1) else {
+            let (whose, limit) = exhausted(&self.pool, caller.0);
+            return full(whose, limit, "limits.streams_total");
+        };
+        *open.entry(caller).or_default() += 1;
+        Ok(StreamPermit { open: self.open.clone(), caller, _place: place })
     }
 }
 
 impl Drop for StreamPermit {
     fn drop(&mut self) {
         let mut open = lock(&self.open);
-        open.total -= 1;
-        if let Some(count) = open.by_caller.get_mut(&self.caller) {
+        if let Some(count) = open.get_mut(&self.caller) {
             *count -= 1;
             if *count == 0 {
-                open.by_caller.remove(&self.caller);
+                open.remove(&self.caller);
             }
         }
+    }
+}
+
+/// After a refusal, who has reached which number: the node its capacity, or the user its share.
+pub(crate) fn exhausted(pool: &Pool, user: Subject) -> (&'static str, usize) {
+    if pool.used() < pool.capacity() {
+        ("this user", pool.held_by(user))
+    } else {
+        ("this node", pool.capacity())
     }
 }
 
@@ -97,7 +109,7 @@ mod tests {
 
     #[test]
     fn only_the_total_limits_the_admin_socket() {
-        let streams = Streams::new(1, 2);
+        let streams = Streams::new(1, Pool::new(2, 2));
         let acquire = || streams.acquire((Subject::Socket, ClientAddress::default()));
         let _held = [acquire().unwrap(), acquire().unwrap()];
         assert!(acquire().is_err());
@@ -105,7 +117,7 @@ mod tests {
 
     #[test]
     fn a_client_can_open_its_limit_of_streams_and_not_one_more() {
-        let streams = Streams::new(2, 9);
+        let streams = Streams::new(2, Pool::new(9, 9));
         let held = [streams.acquire(client(1)).unwrap(), streams.acquire(client(1)).unwrap()];
         let refused = streams.acquire(client(1)).unwrap_err().to_string();
         assert!(refused.starts_with("this caller has 2 streams open"), "{refused}");
@@ -117,13 +129,13 @@ mod tests {
 
     #[test]
     fn all_clients_together_can_open_the_total_and_not_one_more() {
-        let streams = Streams::new(2, 3);
+        let streams = Streams::new(2, Pool::new(3, 3));
         let held: Vec<_> = (1..=3).map(|last| streams.acquire(client(last)).unwrap()).collect();
         assert_eq!(streams.open(), 3);
         let refused = streams.acquire(client(4)).unwrap_err().to_string();
         assert!(refused.starts_with("this node has 3 streams open"), "{refused}");
         drop(held);
         assert_eq!(streams.open(), 0);
-        assert!(lock(&streams.open).by_caller.is_empty());
+        assert!(lock(&streams.open).is_empty());
     }
 }

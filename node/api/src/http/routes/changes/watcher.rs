@@ -19,6 +19,7 @@ use super::streams::StreamPermit;
 use super::watchers::{Delivery, Subscription};
 use super::{Batch, Bounds, Item, Selection};
 use crate::http::{Call, Problem};
+use crate::operations::room::Room;
 use crate::operations::{Denial, scopes};
 
 /// How often to check whether the writes of a reader that is ahead of this node are lost. No commit announces that.
@@ -36,7 +37,7 @@ pub(crate) struct Watcher {
     had_half: bool,
     /// Changes of accounts, which may change what the caller can read.
     accounts: watch::Receiver<u64>,
-    _permit: StreamPermit,
+    permit: StreamPermit,
 }
 
 /// The caller of a watcher, whose rights may change.
@@ -91,7 +92,7 @@ impl Watcher {
             is_whole: None,
             had_half: false,
             accounts: call.database().authenticator().changes(),
-            _permit: permit,
+            permit,
         })
     }
 
@@ -210,11 +211,30 @@ impl Watcher {
             return None;
         }
         self.source = if changes.more { Source::Taken(delivery) } else { Source::Mailbox };
-        Some(Batch { items, next: changes.next, more: changes.more, is_whole: changes.is_whole })
+        Some(Batch {
+            items,
+            next: changes.next,
+            more: changes.more,
+            is_whole: changes.is_whole,
+            room: None,
+        })
     }
 
     async fn read_log(&mut self, bounds: Bounds) -> Result<Option<Batch>, Problem> {
-        let turn = self.subscription.turn_to_read().await;
+        let room = Room::new(self.node.database(), self.permit.user(), bounds.bytes).patient();
+        loop {
+            if let Some(batch) = room.accept(self.read_into(room.clone(), bounds).await?) {
+                if batch.as_ref().is_some_and(|batch| !batch.more) {
+                    self.source = Source::Mailbox;
+                }
+                return Ok(batch);
+            }
+            room.wait().await?;
+        }
+    }
+
+    async fn read_into(&mut self, room: Room, bounds: Bounds) -> Result<Option<Batch>, Problem> {
+        let _turn = self.node.database().pools().watcher_reads.take(self.permit.user(), 1).await;
         // The wait may have been long.
         self.reader.update_rights(&self.node)?;
         // The log has what is in the mailbox.
@@ -222,13 +242,8 @@ impl Watcher {
         let (selection, from) = (self.subscription.selection().clone(), self.cursor.clone());
         let present = self.node.present();
         let reading = self.node.database().view(&self.reader.caller, move |view| {
-            Batch::read(view, &selection, from, &present, bounds)
+            Batch::read(view, &selection, from, &present, bounds, &room)
         });
-        let batch = reading.await?;
-        drop(turn);
-        if batch.as_ref().is_some_and(|batch| !batch.more) {
-            self.source = Source::Mailbox;
-        }
-        Ok(batch)
+        Ok(reading.await?)
     }
 }

@@ -21,7 +21,7 @@ use kvs_core::{Key, Kind, Prefix, RecordId, Timestamp};
 use kvs_runtime::node::Node;
 use kvs_runtime::node::edge::stale::StalePrefixes;
 use kvs_storage::records::{ChangesCursor, KeyFilter, LocalPosition, SharedProgress};
-use tokio::sync::{Notify, Semaphore, SemaphorePermit, watch};
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use self::mailbox::Mailbox;
@@ -30,9 +30,6 @@ use self::queries::Queries;
 pub(crate) use self::queries::RowWatch;
 use super::Selection;
 
-/// How many watchers read by themselves at a time. Thousands do when they connect together, and other requests need
-/// threads too.
-const OWN_READS: usize = 8;
 /// The size of [`State::awaited`]. Beyond it, a new watcher may wait for a write once more.
 const MAX_AWAITED: usize = 1_024;
 
@@ -43,7 +40,6 @@ pub(crate) struct Watchers {
     announced: watch::Sender<u64>,
     /// Receivers are notified when one begins or ends.
     outages: watch::Sender<Outages>,
-    own_reads: Semaphore,
     /// Tells the reader that [`State::unproven`] has grown.
     awaits_proof: Notify,
 }
@@ -90,7 +86,6 @@ impl Default for Watchers {
             state: Mutex::default(),
             announced: watch::Sender::new(0),
             outages: watch::Sender::default(),
-            own_reads: Semaphore::new(OWN_READS),
             awaits_proof: Notify::new(),
         }
     }
@@ -265,11 +260,6 @@ impl Subscription {
             Poll::Pending
         })
         .await;
-    }
-
-    /// Waits until the watcher may read by itself. The semaphore is never closed.
-    pub(crate) async fn turn_to_read(&self) -> Option<SemaphorePermit<'_>> {
-        self.watchers.own_reads.acquire().await.ok()
     }
 }
 

@@ -1,6 +1,6 @@
 //! What a read finds, and its response.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use axum::body::Body as HttpBody;
 use bytes::Bytes;
@@ -19,6 +19,7 @@ use kvs_storage::store::StoreError;
 use super::ConsulError;
 use crate::http::Problem;
 use crate::http::handler::response::with_type;
+use crate::operations::room::{Room, SMALL_RESPONSE, attach};
 
 /// For the initial capacity of a list.
 const TYPICAL_PAIRS: usize = 64;
@@ -52,6 +53,8 @@ pub(super) struct Answer {
     pub(super) expiry: Option<UnixMillis>,
     /// What the client knows afterwards.
     pub(super) shown: Session,
+    /// While responses share this answer, the room that they have together.
+    sending: Mutex<Weak<Room>>,
 }
 
 impl Selection {
@@ -71,16 +74,38 @@ impl Selection {
     }
 
     pub(super) async fn read(&self, node: &Arc<Node>, caller: &Caller) -> Result<Answer, Problem> {
-        if self.is_single() {
-            return self.read_key(node, caller).await;
-        }
+        let expected = if self.is_single() {
+            0
+        } else {
+            node.database().settings().limits.answer_size.as_len()
+        };
+        let room = Room::new(node.database(), caller.subject(), expected);
+        let reading = room.fill(|room| async move {
+            let answer = if self.is_single() {
+                self.read_key(node, caller).await?
+            } else {
+                self.read_list(node, caller, room.clone()).await?
+            };
+            room.cover(answer.body.as_ref().map_or(0, Bytes::len));
+            Ok::<_, Problem>(answer)
+        });
+        let answer = reading.await?;
+        Ok(Answer { body: answer.body.map(|body| room.hold(body)), ..answer })
+    }
+
+    async fn read_list(
+        &self,
+        node: &Arc<Node>,
+        caller: &Caller,
+        room: Room,
+    ) -> Result<Answer, Problem> {
         let selection = self.clone();
         let limits = &node.database().settings().limits;
         let limit = Limit { keys: limits.scan_keys, bytes: limits.answer_size.as_len() };
         let (found, shown) = node
             .database()
             .list_and_note(caller, range_of_prefix(self.rows()), move |view| {
-                selection.read_prefix(view, limit)
+                selection.read_prefix(view, limit, &room)
             })
             .await?;
         Ok(Answer { shown, ..found? })
@@ -109,6 +134,7 @@ impl Selection {
         &self,
         view: &View<'_>,
         limit: Limit,
+        room: &Room,
     ) -> Result<Result<Answer, ConsulError>, StoreError> {
         let mut answer = Answer::default();
         let (mut pairs, mut keys) = (PairList::with_capacity(TYPICAL_PAIRS), Vec::new());
@@ -128,7 +154,7 @@ impl Selection {
                 }
             }
             exceeded = limit.check(found, pairs.size());
-            Ok(exceeded.is_none())
+            Ok(exceeded.is_none() && room.cover(pairs.size()))
         })?;
         if let Some(exceeded) = exceeded {
             return Ok(Err(exceeded));
@@ -166,6 +192,21 @@ impl Selection {
 }
 
 impl Answer {
+    /// Gives an answer from the cache room for as long as any response has it, since the cache may drop it before. `None`
+    /// if there is no room.
+    pub(super) fn for_sending(self: Arc<Self>, room: Room) -> Option<Arc<Self>> {
+        let Some(body) = self.body.clone().filter(|body| body.len() > SMALL_RESPONSE) else {
+            return Some(self);
+        };
+        let mut sending = self.sending.lock().unwrap_or_else(PoisonError::into_inner);
+        let room = sending
+            .upgrade()
+            .or_else(|| room.take(body.len()).then(|| room.shrunk_to(body.len()).into()))?;
+        *sending = Arc::downgrade(&room);
+        let (body, shown) = (Some(attach(room, body)), self.shown.clone());
+        Some(Arc::new(Self { body, shown, sending: Mutex::default(), ..*self }))
+    }
+
     /// Adds the newest version of a value. Returns its index if it exists.
     fn add(&mut self, key: &Key, head: &Head, now: UnixMillis) -> Option<u64> {
         if head.absence(now).is_some() {

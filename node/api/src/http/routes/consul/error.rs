@@ -45,9 +45,9 @@ pub enum ConsulError {
     )]
     TooManyBytes(usize),
     #[error(
-        "{0} requests of this node wait for changes, the most that is allowed by `limits.blocking_queries`"
+        "{limit} requests of {whose} wait for changes, the most that is allowed by `limits.blocking_queries`"
     )]
-    TooManyHeld(usize),
+    TooManyHeld { whose: &'static str, limit: usize },
     /// The client has seen newer data on another node, and this one cannot get it.
     #[error(
         "this node reaches no other, and its data may be older than what this client has seen; use another node"
@@ -74,7 +74,7 @@ impl ConsulError {
             | Self::Outdated
             | Self::TooFewAcks => StatusCode::INTERNAL_SERVER_ERROR,
             Self::Unsupported(_) => StatusCode::NOT_IMPLEMENTED,
-            Self::TooManyHeld(_) => StatusCode::SERVICE_UNAVAILABLE,
+            Self::TooManyHeld { .. } => StatusCode::SERVICE_UNAVAILABLE,
         }
     }
 }

@@ -72,14 +72,29 @@ impl Blocking {
         call: &mut Call,
         selection: &Selection,
     ) -> Result<(Arc<Answer>, u64), Problem> {
-        let node = call.node.clone();
-        let started = Instant::now();
-        if self.index == 0 {
-            let answer = selection.read(&node, &call.caller).await?;
-            return Ok(self.finish(&node, selection, answer.into()).await);
+        if self.index != 0 {
+            let (answer, index) = self.hold(call, selection).await?;
+            if let Some(answer) = answer.for_sending(call.room()) {
+                return Ok((answer, index));
+            }
         }
+        let answer = selection.read(&call.node, &call.caller).await?;
+        Ok(self.finish(&call.node, selection, answer.into()).await)
+    }
+
+    async fn hold(
+        self,
+        call: &mut Call,
+        selection: &Selection,
+    ) -> Result<(Arc<Answer>, u64), Problem> {
+        let (node, started) = (call.node.clone(), Instant::now());
         let shared = call.shared.clone();
-        let mut watch = shared.blocking_queries.watch(&shared.watchers, &node, selection)?;
+        let mut watch = shared.blocking_queries.watch(
+            &shared.watchers,
+            &node,
+            call.caller.subject(),
+            selection,
+        )?;
         watch.rows.catch_up(&node).await;
         let mut accounts = node.database().authenticator().changes();
         let has_rights = call.caller.authenticated().is_some();

@@ -6,15 +6,17 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kvs_core::account::Rights;
+use kvs_core::audit::Subject;
 use kvs_runtime::node::Node;
 use kvs_storage::caller::Caller;
+use kvs_storage::pool::{Lease, Pool};
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
-use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::ConsulError;
 use super::answer::{Answer, Selection};
 use crate::http::Problem;
+use crate::http::routes::changes::streams::exhausted;
 use crate::http::routes::changes::watchers::{RowWatch, Watchers};
 
 /// Responses that are kept, if they are small. Larger ones are fewer.
@@ -24,8 +26,7 @@ const KEPT_ANSWERS: usize = 32;
 pub(crate) struct Watches {
     /// Of many requests for the same, only one reads the store after a change.
     answers: Cache<AnswerId, Arc<Answer>, BodyLength>,
-    places: Semaphore,
-    limit: usize,
+    places: Pool,
 }
 
 /// Identifies the response to a request that is held, until what it reads changes.
@@ -71,18 +72,17 @@ impl fmt::Debug for Watches {
 }
 
 impl Watches {
-    /// At most `limit` requests are held. Responses to them have up to `answer_size` bytes.
-    pub(crate) fn new(limit: usize, answer_size: usize) -> Self {
+    /// Each request that is held takes one of the `places`. Responses to them have up to `answer_size` bytes.
+    pub(crate) fn new(places: Pool, answer_size: usize) -> Self {
         Self {
             answers: Cache::with_weighter(KEPT_ANSWERS, 2 * answer_size as u64, BodyLength),
-            places: Semaphore::new(limit),
-            limit,
+            places,
         }
     }
 
     /// The number of held requests.
     pub(crate) fn held(&self) -> usize {
-        self.limit - self.places.available_permits()
+        self.places.used()
     }
 
     /// Watches what a request reads.
@@ -90,10 +90,13 @@ impl Watches {
         &self,
         watchers: &Arc<Watchers>,
         node: &Arc<Node>,
+        user: Subject,
         selection: &Selection,
     ) -> Result<Watch<'_>, ConsulError> {
-        let place =
-            self.places.try_acquire().map_err(|_full| ConsulError::TooManyHeld(self.limit))?;
+        let place = self.places.try_take(user, 1).ok_or_else(|| {
+            let (whose, limit) = exhausted(&self.places, user);
+            ConsulError::TooManyHeld { whose, limit }
+        })?;
         let rows = watchers.watch_rows(node, selection.rows());
         Ok(Watch { watches: self, selection: selection.clone(), rows, _place: place })
     }
@@ -104,7 +107,7 @@ pub(super) struct Watch<'a> {
     watches: &'a Watches,
     selection: Selection,
     pub(super) rows: RowWatch,
-    _place: SemaphorePermit<'a>,
+    _place: Lease,
 }
 
 impl Watch<'_> {
@@ -122,7 +125,7 @@ impl Watch<'_> {
         answers.remove_if(&id, |answer| has_expired(answer));
         let reading = async {
             let mut answer = selection.read(node, caller).await?;
-            // Its buffer has room to spare, which would be kept without being counted.
+            // The cache must keep neither the spare capacity of its buffer, nor its part of the memory for responses.
             answer.body = answer.body.as_deref().map(Bytes::copy_from_slice);
             Ok(Arc::new(answer))
         };
@@ -141,7 +144,7 @@ mod tests {
 
     fn watch<'a>(watches: &'a Watches, fixture: &Fixture, path: &str, form: Form) -> Watch<'a> {
         let selection = Selection { path: KeyPath::parse(path).unwrap(), form };
-        watches.watch(fixture.watchers(), fixture.node(), &selection).unwrap()
+        watches.watch(fixture.watchers(), fixture.node(), Subject::Socket, &selection).unwrap()
     }
 
     /// Which requests a write wakes.
@@ -154,7 +157,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_write_wakes_only_those_who_read_its_key() {
-        let (fixture, watches) = (Fixture::start(), Watches::new(6, 1 << 20));
+        let (fixture, watches) = (Fixture::start(), Watches::new(Pool::new(6, 6), 1 << 20));
         let keys = Form::Keys { separator: String::new() };
         let paths = [
             ("a/b", Form::Pair),
@@ -180,7 +183,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_store_is_read_once_for_all_who_wait_for_the_same() {
-        let (fixture, watches) = (Fixture::start(), Watches::new(2, 1 << 20));
+        let (fixture, watches) = (Fixture::start(), Watches::new(Pool::new(2, 2), 1 << 20));
         let key = Key::client("a/b").unwrap();
         for (path, form) in [("a", Form::Pairs), ("a/b", Form::Pair)] {
             let mut held = [0, 1].map(|_| watch(&watches, &fixture, path, form.clone()));
@@ -199,7 +202,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_kept_answer_takes_only_the_memory_that_is_counted() {
-        let (fixture, watches) = (Fixture::start(), Watches::new(1, 1 << 20));
+        let (fixture, watches) = (Fixture::start(), Watches::new(Pool::new(1, 1), 1 << 20));
         write(fixture.node(), RecordId::value(Key::client("a/b").unwrap())).await;
         let mut held = watch(&watches, &fixture, "a/", Form::Pairs);
         let answer = held.read(fixture.node(), &Caller::local_admin()).await.unwrap();

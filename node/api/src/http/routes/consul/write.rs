@@ -191,7 +191,7 @@ async fn value_of(call: &Call) -> Result<Value, Problem> {
         let content_type = content_type(&body, settings.limits.json_depth);
         values::compressed(settings, content_type, body)
     };
-    Ok(offload_if_large(call.body.len(), building).await?)
+    Ok(offload_if_large(call, call.body.len(), building).await?)
 }
 
 fn content_type(body: &Bytes, json_depth: usize) -> ContentType {

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use kvs_client::JSON_CONTENT_TYPE;
 use kvs_core::{Key, Prefix};
 use kvs_edge::invitation::MAX_PREFIXES;
 use kvs_edge::message::{Changes, Follow, MAX_KEYS, Response, Settlement, WAIT_SECONDS};
 use kvs_storage::records::Cursor as _;
 use tokio::time::Instant;
 
-use crate::http::handler::response::json;
+use crate::http::handler::response::{serialize, with_type};
 use crate::http::routes::changes::{After, Batch, Bounds, Selection, ValueFormat, Watcher};
 use crate::http::routes::consul::HeldTime;
 use crate::http::{Call, HandlerResult, Problem};
@@ -16,6 +17,7 @@ use crate::operations::Error;
 use crate::operations::hub::delivery::{self, Announcer};
 use crate::operations::hub::mirror::{self, ANSWER_BYTES};
 use crate::operations::hub::{InvitedCaller, report};
+use crate::operations::room::Room;
 
 const BOUNDS: Bounds = Bounds { items: MAX_KEYS, bytes: ANSWER_BYTES };
 /// How often an edge of an edge asks whether the upper one has whole deployments again.
@@ -53,7 +55,7 @@ pub(super) async fn answer(mut call: Call, mut follow: Follow) -> HandlerResult 
         let batch = watcher.read(BOUNDS).await?.ok_or(Problem::CursorUnknown)?;
         let edge = InvitedCaller::new(&mut call.context)?;
         // It takes the batch, which thousands of waiting requests would otherwise keep.
-        let mut changes = Box::pin(describe(&edge, &follow, batch)).await?;
+        let (mut changes, room) = Box::pin(describe(&edge, &follow, batch)).await?;
         let is_whole = changes.settlement == Some(Settlement::Whole);
         changes.announcement = announcement.filter(|_| is_whole);
         // Edges of release 0.2 have no stamp, and learn of other groups only in this way.
@@ -74,8 +76,9 @@ pub(super) async fn answer(mut call: Call, mut follow: Follow) -> HandlerResult 
             || deadline <= now
             || node.database().lifecycle().ending_streams().is_cancelled()
         {
-            return respond(&follow, Changes { lacks_awaited, ..changes }, held);
+            return Ok(respond(&follow, Changes { lacks_awaited, ..changes }, room, held));
         }
+        drop(room);
         if !changes.more {
             let check = follow.is_holding.then_some(HOLDING_CHECK);
             tokio::select! {
@@ -117,21 +120,23 @@ async fn describe(
     edge: &InvitedCaller<'_>,
     follow: &Follow,
     mut batch: Batch,
-) -> Result<Changes, Error> {
+) -> Result<(Changes, Room), Error> {
     shorten(&mut batch);
+    let room = batch.room_for_copy(edge.context).await?;
     let logged: Vec<_> = batch.items.iter().map(|it| (&it.change, it.encoded.version())).collect();
     let settlement = match batch {
         Batch { is_whole: true, .. } => Settlement::Whole,
         Batch { more: true, .. } => Settlement::Behind,
         Batch { .. } => Settlement::Unproven,
     };
-    Ok(Changes {
+    let changes = Changes {
         cursor: batch.next.to_text(),
         more: batch.more,
         is_reassigned: follow.stamp.is_some_and(|stamp| stamp != edge.stamp()),
         settlement: Some(settlement),
         ..mirror::changes(edge, &follow.prefixes, &logged).await?
-    })
+    };
+    Ok((changes, room))
 }
 
 /// The shared reader hands over more bytes than a slow link should have to carry without a break.
@@ -147,14 +152,20 @@ fn shorten(batch: &mut Batch) {
     }
 }
 
-fn respond(follow: &Follow, mut changes: Changes, held: Duration) -> HandlerResult {
+fn respond(
+    follow: &Follow,
+    mut changes: Changes,
+    room: Room,
+    held: Duration,
+) -> http::Response<axum::body::Body> {
     let is_empty = changes.is_empty();
     if is_empty && follow.wait && !follow.is_holding {
         // Idle edges may pay for each byte.
         changes.settlement = None;
     }
     let (is_abridged, answer) = (follow.stamp.is_some() && is_empty, Response::Changes(changes));
-    let mut response = if is_abridged { json(&answer.abridged()) } else { json(&answer) }?;
+    let body = if is_abridged { serialize(&answer.abridged()) } else { serialize(&answer) };
+    let mut response = with_type(JSON_CONTENT_TYPE, room.hold(body));
     response.extensions_mut().insert(HeldTime(held));
-    Ok(response)
+    response
 }

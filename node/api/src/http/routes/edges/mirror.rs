@@ -6,10 +6,11 @@ use utoipa::openapi::Object;
 
 use super::changes;
 use crate::http::handler::json_body;
-use crate::http::handler::response::json;
+use crate::http::handler::response::{json, json_within};
 use crate::http::openapi::describe::{Description, response_with};
 use crate::http::{Call, HandlerResult};
 use crate::operations::hub::{InvitedCaller, login, mirror, report};
+use crate::operations::room::Room;
 
 pub(crate) async fn answer(mut call: Call) -> HandlerResult {
     call.query.finish()?;
@@ -28,10 +29,17 @@ pub(crate) async fn answer(mut call: Call) -> HandlerResult {
             return if knows_defaults { json(&welcome.abridged()) } else { json(&welcome) };
         }
         Request::Compare { range, digest } => {
-            let comparing = mirror::compare(&edge, &range, digest, &call.shared.comparisons);
+            let comparing = mirror::compare(&edge, &range, digest);
             Response::Compare(Box::pin(comparing).await?)
         }
-        Request::Read(keys) => Response::Read(Box::pin(mirror::read(&edge, &keys)).await?),
+        Request::Read(keys) => {
+            let room = Room::new(
+                edge.context.database(),
+                edge.context.caller.subject(),
+                2 * mirror::ANSWER_BYTES,
+            );
+            return Box::pin(json_within(room, |room| mirror::read(&edge, &keys, room))).await;
+        }
         Request::Write(push) => Box::pin(mirror::write(&edge, push)).await?,
     })
 }

@@ -29,10 +29,10 @@ pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
     let after = after.map(|text| ConflictPosition::from_text(&text)).transpose()?;
     call.query.finish()?;
     let answer_size = call.database().settings().limits.answer_size.as_len();
-    let node = call.node.clone();
-    let body = call.view(move |view| {
+    let (node, room) = (call.node.clone(), call.room());
+    let writing = call.view_within(&room, move |view, room| {
         let mut body = ListBody::new(answer_size);
-        let mut at = after;
+        let mut at = after.clone();
         // One by one, since their values may fill the response.
         for _ in 0..limit {
             let page = view.conflicts(&prefix, at.as_ref(), 1)?;
@@ -49,7 +49,7 @@ pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
                     let author = version.author.map(UserId::new);
                     version.author_name = author_name(node.database(), view.caller, author);
                 }
-                if !body.add_json(&item) {
+                if !body.add_json(&item) || !room.cover(body.size()) {
                     return Ok(body.finish(at.map(|at| at.to_text()).as_deref()));
                 }
             }
@@ -60,7 +60,8 @@ pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
         }
         Ok(body.finish(at.map(|at| at.to_text()).as_deref()))
     });
-    Ok(with_type(JSON_CONTENT_TYPE, body.await?))
+    let body = writing.await?;
+    Ok(with_type(JSON_CONTENT_TYPE, room.hold(body)))
 }
 
 pub(crate) fn describe(operation: Description) -> Description {

@@ -1,11 +1,14 @@
 //! `?at=`: reads of an earlier time.
 
+use std::sync::Arc;
+
 use kvs_core::{Kind, Prefix};
 use kvs_storage::records::{Gaps, Moment, View};
 use kvs_storage::store::StoreError;
 
 use crate::http::openapi::describe::{Description, switch, text_like};
 use crate::http::{Call, Problem};
+use crate::operations::room::Room;
 use crate::operations::{Error, history};
 
 /// A time in the OpenAPI document. RFC 3339 is accepted, too.
@@ -35,18 +38,28 @@ impl ListTime {
         })
     }
 
-    /// As [`Call::list`], for the values of a prefix at this time.
-    pub(crate) async fn list<T: Send + 'static>(
+    /// As [`Call::list`], for a response with the values of a prefix at this time.
+    pub(crate) async fn list(
         self,
         call: &Call,
         prefix: Prefix,
-        read: impl Fn(&View<'_>, &Prefix) -> Result<T, StoreError> + Send + 'static,
-    ) -> Result<T, Problem> {
-        if self.moment.is_some() {
-            return self.view(call, prefix, read).await;
-        }
-        let range = prefix.range_with_own(Kind::Value);
-        Ok(call.list(range, move |view| read(view, &prefix)).await?)
+        write: impl Fn(&View<'_>, &Prefix, &Room) -> Result<Vec<u8>, StoreError> + Send + Sync + 'static,
+    ) -> Result<(Room, Vec<u8>), Problem> {
+        let (room, write) = (call.room(), Arc::new(write));
+        let writing = room.fill(|room| {
+            let (prefix, write) = (prefix.clone(), write.clone());
+            async move {
+                if self.moment.is_some() {
+                    return self
+                        .view(call, prefix, move |view, prefix| write(view, prefix, &room))
+                        .await;
+                }
+                let range = prefix.range_with_own(Kind::Value);
+                Ok(call.list(range, move |view| write(view, &prefix, &room)).await?)
+            }
+        });
+        let body = writing.await?;
+        Ok((room, body))
     }
 
     /// As [`Call::view`], for the values of a prefix at this time.

@@ -29,7 +29,7 @@ pub(crate) async fn execute(mut call: Call) -> HandlerResult {
     json_body::expect_json(&call, &[], "application/json")?;
     let (node, text) = (call.node.clone(), call.body.clone());
     let parse = move || parse::batch(&text, node.database().settings());
-    let batch = offload_if_large(call.body.len(), parse).await?;
+    let batch = offload_if_large(&call, call.body.len(), parse).await?;
     // A malformed batch counts against the rate limit as well.
     if batch.is_err() {
         call.count_request()?;
@@ -131,7 +131,7 @@ async fn commit_atomic(call: &Call, atomic: &Atomic) -> Result<Vec<Finished>, Pr
 }
 
 async fn check(call: &Call, intents: &[Intent]) -> Result<Vec<Finished>, Problem> {
-    let refusals = write::dry_run(call, intents, &[]).await?.into_iter();
+    let refusals = write::dry_run(call, intents, &write::ALONE).await?.into_iter();
     let refused = |error: Error| Finished::Refused(error.into());
     Ok(refusals.map(|refusal| refusal.map_or(Finished::NoContent, refused)).collect())
 }

@@ -6,7 +6,7 @@ use http::{HeaderName, HeaderValue};
 use kvs_client::{JSON_CONTENT_TYPE, TreeItem};
 use kvs_core::Prefix;
 use kvs_formats::export::{Archive, Dialect, Format, Writer};
-use kvs_storage::records::{Entry, ListPosition, Page, TreeBounds};
+use kvs_storage::records::{Entry, TreeBounds};
 use kvs_storage::store::StoreError;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
@@ -19,6 +19,7 @@ use crate::http::openapi::describe::{
 use crate::http::routes::history::past::{self, ListTime};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::Error;
+use crate::operations::room::Room;
 
 const ZIP: &str = "application/zip";
 const YAML: &str = "application/yaml";
@@ -44,43 +45,57 @@ pub(crate) async fn write(mut call: Call, prefix: Prefix) -> HandlerResult {
         Dialect::named(&name).ok_or_else(unknown)
     });
     let dialect = dialect.transpose()?;
-    let (mut export, content_type) = match call.query.take("as").as_deref() {
-        None | Some("json") => (Export::text(Format::Json), JSON_CONTENT_TYPE),
-        Some("yaml") => (Export::text(Format::Yaml), YAML),
-        Some("env") => (Export::text(Format::Env(dialect)), TEXT),
-        Some("consul") => (Export::text(Format::Consul), JSON_CONTENT_TYPE),
-        Some("zip") => (Export::new(Output::Archive(Box::default())), ZIP),
+    let (format, content_type) = match call.query.take("as").as_deref() {
+        None | Some("json") => (Some(Format::Json), JSON_CONTENT_TYPE),
+        Some("yaml") => (Some(Format::Yaml), YAML),
+        Some("env") => (Some(Format::Env(dialect)), TEXT),
+        Some("consul") => (Some(Format::Consul), JSON_CONTENT_TYPE),
+        Some("zip") => (None, ZIP),
         Some(_) => {
             return Err(Problem::query("as", format!("must be one of {}", NAMES.join(", "))));
         }
     };
     let time = ListTime::take(&mut call)?;
     call.query.finish()?;
+    let room = call.room();
+    let export = room.fill(|room| collect(&call, &prefix, time, Export::new(format), room)).await?;
+    let (left_out, reasons) = (export.left_out, export.reasons);
+    let file = export.output.finish().map_err(|error| Error::Internal(error.to_string()))?;
+    let mut response = with_type(content_type, room.hold(file));
+    response.headers_mut().insert(LEFT_OUT, left_out.into());
+    if let Ok(reasons) = HeaderValue::try_from(reasons.join(", ")) {
+        response.headers_mut().insert(REASONS, reasons);
+    }
+    Ok(response)
+}
+
+async fn collect(
+    call: &Call,
+    prefix: &Prefix,
+    time: ListTime,
+    mut export: Export,
+    room: Room,
+) -> Result<Export, Problem> {
     let limit = call.database().settings().limits.answer_size.as_len();
     let bounds = TreeBounds { limit: PAGE, depth: MAX_DEPTH, own: true, bytes: limit };
     let mut after = None;
     loop {
-        let read = time.view(&call, prefix.clone(), move |view, prefix| {
-            let page = view.tree(prefix, after.as_ref(), bounds)?;
-            let next = export.add(prefix, page, limit)?;
+        let of_page = room.clone();
+        let read = time.view(call, prefix.clone(), move |view, prefix| {
+            let add = |entry: &Entry| {
+                Ok(export.add(prefix, entry, limit)? && of_page.cover(export.length))
+            };
+            let next = view.visit_tree(prefix, after.as_ref(), bounds, add)?;
             Ok((export, next))
         });
         (export, after) = read.await?;
         if export.length > limit {
             return Err(Error::TooLarge { what: "export", limit }.into());
         }
-        if after.is_none() {
-            break;
+        if after.is_none() || !room.cover(export.length) {
+            return Ok(export);
         }
     }
-    let (left_out, reasons) = (export.left_out, export.reasons);
-    let file = export.output.finish().map_err(|error| Error::Internal(error.to_string()))?;
-    let mut response = with_type(content_type, file);
-    response.headers_mut().insert(LEFT_OUT, left_out.into());
-    if let Ok(reasons) = HeaderValue::try_from(reasons.join(", ")) {
-        response.headers_mut().insert(REASONS, reasons);
-    }
-    Ok(response)
 }
 
 const NAMES: [&str; 5] = ["json", "yaml", "env", "consul", "zip"];
@@ -134,43 +149,30 @@ struct Export {
 }
 
 impl Export {
-    const fn new(output: Output) -> Self {
+    /// Without a format of text, it is a ZIP file.
+    fn new(format: Option<Format>) -> Self {
+        let text = |format| Output::Text(Writer::new(format, Vec::new()));
+        let output = format.map_or_else(|| Output::Archive(Box::default()), text);
         Self { output, length: 0, left_out: 0, reasons: Vec::new() }
     }
 
-    fn text(format: Format) -> Self {
-        Self::new(Output::Text(Writer::new(format, Vec::new())))
-    }
-
-    /// Adds a page of keys, up to the limit of the length.
-    fn add(
-        &mut self,
-        prefix: &Prefix,
-        page: Page<Entry, ListPosition>,
-        limit: usize,
-    ) -> Result<Option<ListPosition>, StoreError> {
-        let failed = |error: io::Error| StoreError::Failed(error.to_string());
-        let above = match prefix {
-            Prefix::Root => "",
-            Prefix::Under(key) => key.as_str(),
-        };
-        for entry in page.items {
-            let item = item(&entry)?;
-            self.length += length(&item);
-            if self.length > limit {
-                return Ok(None);
-            }
-            let name = item.key.strip_prefix(above).unwrap_or(&item.key);
-            let name = name.trim_start_matches('/').to_owned();
-            let added = match &mut self.output {
-                Output::Text(writer) => writer.add(&name, &item),
-                Output::Archive(archive) => archive.add(&name, item),
-            };
-            if let Err(reason) = added.map_err(failed)? {
-                self.leave_out(&reason);
-            }
+    /// Adds a key, unless the length exceeds its limit.
+    fn add(&mut self, prefix: &Prefix, entry: &Entry, limit: usize) -> Result<bool, StoreError> {
+        let item = item(entry)?;
+        self.length += length(&item);
+        if self.length > limit {
+            return Ok(false);
         }
-        Ok(page.next)
+        let name = item.key.strip_prefix(prefix.as_str()).unwrap_or(&item.key);
+        let name = name.trim_start_matches('/').to_owned();
+        let added = match &mut self.output {
+            Output::Text(writer) => writer.add(&name, &item),
+            Output::Archive(archive) => archive.add(&name, item),
+        };
+        if let Err(reason) = added.map_err(|error| StoreError::Failed(error.to_string()))? {
+            self.leave_out(&reason);
+        }
+        Ok(true)
     }
 
     fn leave_out(&mut self, reason: &str) {

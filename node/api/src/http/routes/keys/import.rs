@@ -39,7 +39,7 @@ pub(crate) async fn parse(mut call: Call) -> HandlerResult {
     keys.check().map_err(|error| Problem::query("under", error.to_string()))?;
     let body = call.body.clone();
     let now = call.database().now();
-    let parsed = offload_if_large(body.len(), move || {
+    let parsed = offload_if_large(&call, body.len(), move || {
         import::read(body, &name, format, &options, keys, now, limit)
     });
     json(&parsed.await??)

@@ -30,6 +30,7 @@ use crate::http::openapi::describe::{
 use crate::http::routes::consul::describe::NUMBER;
 use crate::http::routes::history::past;
 use crate::http::{Call, HandlerResult, Problem};
+use crate::operations::room::{Room, SMALL_RESPONSE};
 use crate::operations::write::{Change, Intent, commit};
 use crate::operations::{history, values};
 
@@ -39,12 +40,28 @@ pub(crate) async fn read(mut call: Call, key: Key) -> HandlerResult {
     let moment = past::take_moment(&mut call, "at")?;
     call.query.finish()?;
     // Boxed: the rare cases would otherwise enlarge the future of every read.
-    let version = match (revision, moment) {
-        (None, None) => values::current(&call, &key).await?,
-        (None, Some(moment)) => Box::pin(history::value_at(&call, key, moment)).await?,
-        (Some(text), _) => Box::pin(read_revision(&call, key, &text)).await?,
+    let find = || async {
+        match (&revision, moment) {
+            (None, None) => Ok(values::current(&call, &key).await?),
+            (None, Some(moment)) => {
+                Ok(Box::pin(history::value_at(&call, key.clone(), moment)).await?)
+            }
+            (Some(text), _) => Box::pin(read_revision(&call, key.clone(), text)).await,
+        }
     };
-    value::response(&call, &version, shape)
+    let mut room = None;
+    loop {
+        let version = find().await?;
+        if values::size(&version) <= SMALL_RESPONSE {
+            return value::response(&call, &version, shape, None);
+        }
+        let room = room.get_or_insert_with(|| Room::new(call.database(), call.caller.subject(), 0));
+        room.take(values::size(&version));
+        if let Some(version) = room.accept(version) {
+            return value::response(&call, &version, shape, Some(room.clone()));
+        }
+        room.wait().await?;
+    }
 }
 
 async fn read_revision(call: &Call, key: Key, text: &str) -> Result<Version, Problem> {

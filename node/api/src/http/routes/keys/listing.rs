@@ -13,6 +13,7 @@ use crate::http::openapi::describe::{Description, switch, text};
 use crate::http::routes::history::past::{self, ListTime};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::cursor_cipher::CursorCipher;
+use crate::operations::room::Room;
 
 /// The description of the parameter `hidden`.
 const HIDDEN: &str = "Add the field `hidden`: whether there are values at or below the prefix now that the caller may \
@@ -27,22 +28,22 @@ pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
     let cursors = CursorCipher::of(&call);
     let time = ListTime::take(&mut call)?;
     let checked = call.query.take_switch("hidden")?.then(|| prefix.clone());
-    let mut body = if call.query.take_switch("recurse")? {
+    let (room, mut body) = if call.query.take_switch("recurse")? {
         // Unlike the children of the root, a search of it would pass for complete.
         call.node.check_returned(|awaited| prefix.overlaps(awaited))?;
         let after = take_position(&mut call, |at: &SearchPosition| at.lies_in(&prefix))?;
         call.query.finish()?;
-        let body = time.list(&call, prefix, move |view, prefix| {
+        let body = time.list(&call, prefix, move |view, prefix, room| {
             let page = view.search(prefix, &part, after.as_ref(), limit)?;
-            Ok(write(&page, SearchPosition::after, metadata, answer_size, &cursors))
+            Ok(write(&page, SearchPosition::after, metadata, (answer_size, room), &cursors))
         });
         body.await?
     } else {
         let after = take_after(&mut call, &prefix)?;
         call.query.finish()?;
-        let body = time.list(&call, prefix, move |view, prefix| {
+        let body = time.list(&call, prefix, move |view, prefix, room| {
             let page = view.children(prefix, &part, after.as_ref(), limit)?;
-            Ok(write(&page, ListPosition::past, metadata, answer_size, &cursors))
+            Ok(write(&page, ListPosition::past, metadata, (answer_size, room), &cursors))
         });
         body.await?
     };
@@ -53,7 +54,7 @@ pub(crate) async fn list(mut call: Call, prefix: Prefix) -> HandlerResult {
         body.pop();
         body.extend(format!(r#","hidden":{hidden}}}"#).bytes());
     }
-    Ok(with_type(JSON_CONTENT_TYPE, body))
+    Ok(with_type(JSON_CONTENT_TYPE, room.hold(body)))
 }
 
 pub(crate) fn describe_list(operation: Description) -> Description {
@@ -97,13 +98,13 @@ fn write<P: Cursor>(
     page: &Page<Child, P>,
     past: impl Fn(&Key) -> P,
     metadata: bool,
-    answer_size: usize,
+    (answer_size, room): (usize, &Room),
     cursors: &CursorCipher,
 ) -> Vec<u8> {
     let mut body = ListBody::new(answer_size);
     let mut last = None;
     for child in &page.items {
-        if !body.add_json(&item(child, metadata)) {
+        if !body.add_json(&item(child, metadata)) || !room.cover(body.size()) {
             return body.finish(last.map(|last| cursors.write(&past(last))).as_deref());
         }
         last = Some(&child.key);

@@ -22,6 +22,7 @@ use crate::http::openapi::describe::{
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::acks::Acks;
 use crate::operations::cursor_cipher::CursorCipher;
+use crate::operations::values;
 use crate::operations::{rules, schemas, scopes};
 
 /// A page of violations ends after this time, since each value can take a second.
@@ -32,9 +33,9 @@ const AFTER: &str =
 /// `POST /kv/{key}/_validate`.
 pub(crate) async fn validate(call: Call, key: Key) -> HandlerResult {
     call.query.finish()?;
-    let schemas = call.database().schemas();
-    let rules = schemas.of(&key);
-    let violation = schemas.check(&rules, &key, &value::from_request(&call).await?).await?;
+    let (rules, value) = (call.database().schemas().of(&key), value::from_request(&call).await?);
+    let violation =
+        call.database().check_schemas(call.caller.subject(), &rules, &key, &value).await?;
     json(&Validation {
         schemas: rules.iter().map(|rule| rule.pattern.0.to_string()).collect(),
         violation,
@@ -174,15 +175,26 @@ async fn find_violations(
     let database = call.database();
     let bytes = database.settings().limits.answer_size.as_len();
     let bounds = TreeBounds { limit: MAX_ITEMS, depth: MAX_DEPTH, own: true, bytes };
-    let mut page = call.view(move |view| view.tree(&prefix, after.as_ref(), bounds)).await?;
+    let room = call.room();
+    let reading = call.view_within(&room, move |view, room| {
+        let mut entries = Vec::new();
+        let next = view.visit_tree(&prefix, after.as_ref(), bounds, |entry| {
+            entries.push(entry.clone());
+            Ok(room.take(values::size(&entry.version)))
+        })?;
+        Ok((entries, next))
+    });
+    let (entries, mut next) = reading.await?;
     let (mut items, began) = (Vec::new(), monotonic());
-    for Entry { key, version } in page.items {
+    for Entry { key, version } in entries {
         let Body::Value(value) = &version.body else { continue };
-        items.extend(database.schemas().check(&rules_of(&key), &key, value).await?);
+        items.extend(
+            database.check_schemas(call.caller.subject(), &rules_of(&key), &key, value).await?,
+        );
         if began.elapsed() > PAGE_TIME {
-            page.next = Some(ListPosition::after_value(&key));
+            next = Some(ListPosition::after_value(&key));
             break;
         }
     }
-    json(&Page { items, next: page.next.map(|next| CursorCipher::of(call).write(&next)) })
+    json(&Page { items, next: next.map(|next| CursorCipher::of(call).write(&next)) })
 }

@@ -5,6 +5,7 @@ use kvs_storage::records::{ChangesCursor, Cursor as _};
 use kvs_storage::store::StoreError;
 
 use crate::http::routes::changes::{Encoded, Item, ValueFormat};
+use crate::operations::room::{Room, attach};
 
 /// Larger values are not copied for each stream.
 const COPIED_BYTES: usize = 1 << 10;
@@ -15,6 +16,7 @@ pub(super) struct Chunk {
     parts: Vec<Bytes>,
     /// What follows the parts.
     text: Vec<u8>,
+    pub(super) room: Option<Room>,
 }
 
 impl Chunk {
@@ -62,7 +64,12 @@ impl Chunk {
     }
 
     pub(super) fn into_parts(mut self) -> Vec<Bytes> {
-        self.parts.push(self.text.into());
+        let size = self.text.len() + self.parts.iter().map(Bytes::len).sum::<usize>();
+        // The last part is the last to be sent.
+        self.parts.push(match self.room {
+            Some(room) => attach(room.shrunk_to(size), self.text.into()),
+            None => self.text.into(),
+        });
         self.parts
     }
 }

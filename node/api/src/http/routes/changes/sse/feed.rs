@@ -153,6 +153,7 @@ impl Feed {
                 chunk.change(&item, self.watcher.selection().values)?;
             }
         }
+        chunk.room = batch.room.filter(|_| !chunk.is_empty());
         self.is_idle = !batch.more;
         // The keys that new rights reveal or hide have no events, so a copy has to reload.
         if self.settling.is_some() && self.watcher.take_new_rights() {

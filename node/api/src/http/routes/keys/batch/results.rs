@@ -13,6 +13,7 @@ use crate::http::handler::response::with_type;
 use crate::http::handler::value;
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::absence::Doubt;
+use crate::operations::room::Room;
 use crate::operations::{Error, denial};
 
 /// Bytes of a typical result, for the initial capacity.
@@ -22,9 +23,13 @@ const TYPICAL_SIZE: usize = 112;
 pub(super) async fn response(call: &Call, items: Vec<Finished>) -> HandlerResult {
     let limit = call.database().settings().limits.answer_size.as_len();
     let (text, hidden) = if items.iter().any(|item| matches!(item, Finished::Get(..))) {
-        call.view(move |view| Ok(text(Some(view), items, limit))).await?
+        let room = call.room().patient();
+        let (text, hidden) = call
+            .view_within(&room, move |view, room| Ok(text(Some((view, room)), &items, limit)))
+            .await?;
+        (room.hold(text), hidden)
     } else {
-        text(None, items, limit)
+        (text(None, &items, limit).0.into(), Vec::new())
     };
     for key in &hidden {
         denial::record_hidden(call, key, Right::Read);
@@ -34,20 +39,25 @@ pub(super) async fn response(call: &Call, items: Vec<Finished>) -> HandlerResult
 
 /// Writes each result or, if it fails or does not fit into the response, a problem. Also returns the keys that the caller
 /// may not read.
-fn text(view: Option<&View<'_>>, items: Vec<Finished>, limit: usize) -> (Vec<u8>, Vec<Key>) {
+fn text(
+    reading: Option<(&View<'_>, &Room)>,
+    items: &[Finished],
+    limit: usize,
+) -> (Vec<u8>, Vec<Key>) {
+    let (view, room) = reading.unzip();
     let mut out = Vec::with_capacity(12 + items.len() * TYPICAL_SIZE);
     let mut hidden = Vec::new();
     let too_large = || Problem::from(Error::TooLarge { what: "answer", limit });
     out.extend_from_slice(b"{\"items\":[");
-    for (at, item) in items.into_iter().enumerate() {
+    for (at, item) in items.iter().enumerate() {
         if at > 0 {
             out.push(b',');
         }
         let start = out.len();
         match item {
-            Finished::Refused(problem) => write_problem(&mut out, &problem),
+            Finished::Refused(problem) => write_problem(&mut out, problem),
             Finished::NoContent => write_status(&mut out, StatusCode::NO_CONTENT),
-            Finished::Put(receipt) => write_receipt(&mut out, &receipt),
+            Finished::Put(receipt) => write_receipt(&mut out, receipt),
             // Nothing more fits, so it need not be read.
             Finished::Get(..) if start >= limit => write_problem(&mut out, &too_large()),
             Finished::Get(key, doubt) => {
@@ -61,6 +71,9 @@ fn text(view: Option<&View<'_>>, items: Vec<Finished>, limit: usize) -> (Vec<u8>
             }
         }
         out.push(b'}');
+        if room.is_some_and(|room| !room.cover(out.len())) {
+            break;
+        }
     }
     out.extend_from_slice(b"]}");
     (out, hidden)
@@ -69,18 +82,18 @@ fn text(view: Option<&View<'_>>, items: Vec<Finished>, limit: usize) -> (Vec<u8>
 fn read(
     out: &mut Vec<u8>,
     view: Option<&View<'_>>,
-    key: Key,
-    doubt: Doubt,
+    key: &Key,
+    doubt: &Doubt,
     hidden: &mut Vec<Key>,
 ) -> Result<(), Problem> {
     let view = view.ok_or_else(|| Error::Internal("a batch has no view to read".to_owned()))?;
-    let version = match view.current(&key)? {
+    let version = match view.current(key)? {
         Ok(version) => version,
         Err(absence) => {
-            if view.hides(&key) {
-                hidden.push(key);
+            if view.hides(key) {
+                hidden.push(key.clone());
             }
-            doubt.check_absent()?;
+            doubt.clone().check_absent()?;
             return Err(Error::Absent(absence).into());
         }
     };

@@ -46,6 +46,10 @@ impl TreeWriter {
         true
     }
 
+    pub(super) const fn size(&self) -> usize {
+        self.used
+    }
+
     /// Closes the tree.
     pub(super) fn finish(mut self) -> Vec<u8> {
         self.write_pending(&[]);

@@ -18,6 +18,7 @@ use crate::http::openapi::describe::{
 use crate::http::routes::history::past::{self, ListTime};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::cursor_cipher::CursorCipher;
+use crate::operations::room::Room;
 
 /// Items on a page: by default, and at most.
 const DEFAULT_ITEMS: usize = 500;
@@ -37,6 +38,7 @@ struct Entries<'a> {
     after: Option<&'a ListPosition>,
     bounds: TreeBounds,
     cursors: &'a CursorCipher,
+    room: &'a Room,
 }
 
 impl Entries<'_> {
@@ -72,11 +74,15 @@ pub(crate) async fn read(mut call: Call, prefix: Prefix) -> HandlerResult {
     let bytes = call.database().settings().limits.answer_size.as_len();
     let bounds = TreeBounds { limit, depth, own, bytes };
     let cursors = CursorCipher::of(&call);
-    let body = time.list(&call, prefix, move |view, prefix| {
-        write(Entries { view, prefix, after: after.as_ref(), bounds, cursors: &cursors }, format)
+    let writing = time.list(&call, prefix, move |view, prefix, room| {
+        write(
+            Entries { view, prefix, after: after.as_ref(), bounds, cursors: &cursors, room },
+            format,
+        )
     });
     let content_type = if format == Format::Lines { LINES } else { JSON_CONTENT_TYPE };
-    Ok(with_type(content_type, body.await?))
+    let (room, body) = writing.await?;
+    Ok(with_type(content_type, room.hold(body)))
 }
 
 pub(crate) fn describe(operation: Description) -> Description {
@@ -143,7 +149,7 @@ fn items(
     let (mut body, mut item) = (ListBody::new(page.bounds.bytes), Vec::with_capacity(TYPICAL_ITEM));
     let next = page.fill(|entry| {
         write_item(entry, &render(entry)?, &mut item);
-        Ok(body.add(&item))
+        Ok(body.add(&item) && page.room.cover(body.size()))
     })?;
     Ok(body.finish(next.as_deref()))
 }
@@ -157,7 +163,7 @@ fn lines(page: Entries<'_>) -> Result<Vec<u8>, StoreError> {
             text.extend_from_slice(&line);
             text.push(b'\n');
         }
-        Ok(fits)
+        Ok(fits && page.room.cover(text.len()))
     })?;
     if let Some(next) = next {
         text.extend_from_slice(format!("{{\"next\":\"{next}\"}}\n").as_bytes());
@@ -167,7 +173,9 @@ fn lines(page: Entries<'_>) -> Result<Vec<u8>, StoreError> {
 
 fn nested(page: Entries<'_>) -> Result<Vec<u8>, StoreError> {
     let mut tree = TreeWriter::new(page.prefix.depth(), page.bounds.bytes.saturating_sub(LIST_END));
-    let next = page.fill(|entry| Ok(tree.add(&entry.key, &RenderedValue::of(entry)?)))?;
+    let next = page.fill(|entry| {
+        Ok(tree.add(&entry.key, &RenderedValue::of(entry)?) && page.room.cover(tree.size()))
+    })?;
     let next = next.map_or_else(|| "null".to_owned(), |next| format!("\"{next}\""));
     let mut text = br#"{"tree":"#.to_vec();
     text.extend_from_slice(&tree.finish());

@@ -10,6 +10,7 @@ use kvs_core::{NodeId, Superseded};
 use kvs_edge::status::EdgeStatus;
 use kvs_runtime::audit::PeerLogMetrics;
 use kvs_runtime::node::{DenialCounts, HealthMode, Node};
+use kvs_storage::quotas::Level;
 use kvs_storage::store::free_space;
 use kvs_system::memory::resident_bytes;
 use prometheus_client::collector::Collector;
@@ -87,6 +88,19 @@ impl Scrape {
             None,
             &rows,
         )?;
+        let responses = &self.node.database().pools().responses;
+        encoder.gauge(
+            "response_memory",
+            "Memory that large responses hold",
+            BYTES,
+            &(responses.used() as u64),
+        )?;
+        encoder.gauge(
+            "responses_waiting",
+            "Large responses that wait for memory",
+            None,
+            &(responses.waiting() as u64),
+        )?;
         let open = self.shared.streams.open() as u64;
         encoder.gauge("streams_open", "Open streams of changes", None, &open)?;
         let held = self.shared.blocking_queries.held() as u64;
@@ -132,6 +146,15 @@ impl Scrape {
             "Size of the store on disk and in memory, by part",
             BYTES,
             sizes,
+        )?;
+        // Metrics are public by default, so they name no prefix.
+        let fullest = self.node.database().quotas().levels().first().map_or(0, Level::percent);
+        let fullest = f64::from(u32::try_from(fullest).unwrap_or(u32::MAX)) / 100.0;
+        encoder.gauge(
+            "quota_used_ratio",
+            "Use of the fullest quota, where 1 is its limit",
+            None,
+            &fullest,
         )?;
         let settings = self.node.database().settings();
         let reserve = settings.disk_reserve.as_len() as u64;

@@ -1,0 +1,117 @@
+//! Keeps the use of each quota equal to the rows of its prefix.
+
+use kvs_core::UnixMillis;
+use kvs_core::quota::Usage;
+use smallvec::SmallVec;
+use tokio_util::sync::CancellationToken;
+
+use super::{Quota, Quotas, covering, lock};
+use crate::store::{Batch, Change, Column, Flush, Store, StoreError};
+use crate::usage::{self, CountedRow};
+
+impl Quotas {
+    /// Writes a batch, and adds its changes to the quotas. They are taken from the rows, so no kind of write can forget them.
+    ///
+    /// Looking for a revision that a put replaces is wasted unless the batch `may_repeat_revisions`.
+    pub(crate) fn write(
+        &self,
+        store: &dyn Store,
+        batch: &Batch,
+        flush: Flush,
+        may_repeat_revisions: bool,
+    ) -> Result<(), StoreError> {
+        // Only the writer changes this map, so nobody waits for it meanwhile.
+        let all = self.read();
+        if all.is_empty() {
+            return store.write(batch, flush);
+        }
+        let _committing = lock(&self.committing);
+        let mut changes = SmallVec::<[_; 4]>::new();
+        for (row, after) in last_changes(batch) {
+            let mut quotas = covering(&all, row).peekable();
+            let is_new =
+                row.column == Column::Revisions && after.is_some() && !may_repeat_revisions;
+            // A damaged row must not fail the writes of a whole group.
+            let before = (quotas.peek().is_some() && !is_new)
+                .then(|| store.get(row.column, row.key).ok().flatten())
+                .flatten();
+            for quota in quotas {
+                let as_of = lock(&quota.account).as_of;
+                let [(before, _), (after, expiry)] = [before.as_deref(), after]
+                    .map(|value| value.map(|value| row.usage(value, as_of)).unwrap_or_default());
+                changes.push((quota, after - before, expiry));
+            }
+        }
+        store.write(batch, flush)?;
+        for (quota, change, expiry) in changes {
+            quota.add(change, expiry);
+        }
+        Ok(())
+    }
+
+    /// Counts a prefix if that was never done, or if values have expired since. Blocks, while writes go on.
+    pub fn count(
+        &self,
+        quota: &Quota,
+        store: &dyn Store,
+        now: UnixMillis,
+        stop: &CancellationToken,
+    ) -> Result<(), StoreError> {
+        let _alone = lock(&quota.counting);
+        if !quota.is_outdated(now) {
+            return Ok(());
+        }
+        let (snapshot, assumed) = {
+            let _between_commits = lock(&self.committing);
+            let snapshot = store.snapshot();
+            let mut account = lock(&quota.account);
+            (account.as_of, account.next_expiry, account.is_counted) = (now, None, false);
+            (snapshot, account.used)
+        };
+        let (mut counted, mut next_expiry) = (Usage::default(), None);
+        for (column, mut rows) in usage::scans(&*snapshot, &quota.prefix) {
+            while let Some((row_key, value)) = rows.next()? {
+                usage::check_wanted(stop)?;
+                let Some(row) = CountedRow::new(column, row_key) else { continue };
+                let (usage, expiry) = row.usage(value, now);
+                counted += usage;
+                next_expiry = earlier(next_expiry, expiry);
+            }
+        }
+        quota.add(counted - assumed, next_expiry);
+        lock(&quota.account).is_counted = true;
+        Ok(())
+    }
+}
+
+impl Quota {
+    /// Whether [`Quotas::count`] has something to do.
+    pub fn is_outdated(&self, now: UnixMillis) -> bool {
+        let account = lock(&self.account);
+        !account.is_counted || account.next_expiry.is_some_and(|expiry| expiry <= now)
+    }
+
+    fn add(&self, change: Usage, expiry: Option<UnixMillis>) {
+        let mut account = lock(&self.account);
+        account.used += change;
+        account.next_expiry = earlier(account.next_expiry, expiry);
+    }
+}
+
+/// Each row of a version that a batch changes, with the value that it ends with.
+fn last_changes(batch: &Batch) -> impl Iterator<Item = (CountedRow<'_>, Option<&[u8]>)> {
+    [Column::Data, Column::Revisions].into_iter().flat_map(|column| {
+        let mut changes: SmallVec<[_; 4]> = batch.changes(column).collect();
+        changes.reverse();
+        changes.sort_by_key(Change::key);
+        changes.dedup_by_key(|change| change.key());
+        changes.into_iter().filter_map(move |change| {
+            let value = if let Change::Put(_, value) = change { Some(value) } else { None };
+            Some((CountedRow::new(column, change.key())?, value))
+        })
+    })
+}
+
+fn earlier(one: Option<UnixMillis>, other: Option<UnixMillis>) -> Option<UnixMillis> {
+    one.into_iter().chain(other).min()
+}
