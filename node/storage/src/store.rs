@@ -52,6 +52,16 @@ pub trait Read {
     /// The rows with `start <= key < end`, in the order of their keys' bytes.
     fn scan<'a>(&'a self, column: Column, start: &[u8], end: &[u8]) -> Box<dyn RowIterator + 'a>;
 
+    /// As [`Self::scan`], for so many rows that they must not push others out of the cache.
+    fn scan_once<'a>(
+        &'a self,
+        column: Column,
+        start: &[u8],
+        end: &[u8],
+    ) -> Box<dyn RowIterator + 'a> {
+        self.scan(column, start, end)
+    }
+
     /// The row with the greatest key.
     fn last(&self, column: Column) -> Result<Option<OwnedRow>, StoreError>;
 }

@@ -2,7 +2,7 @@
 
 use kvs_core::codec::RowHead;
 use kvs_core::quota::Usage;
-use kvs_core::{Head, Kind, Prefix, UnixMillis, key};
+use kvs_core::{BodyKind, Head, Kind, Prefix, UnixMillis, key};
 use tokio_util::sync::CancellationToken;
 
 use crate::store::{Column, Read, RowIterator, StoreError, rows};
@@ -38,24 +38,44 @@ impl<'a> CountedRow<'a> {
         ends.map(move |end| &self.path[..end])
     }
 
-    /// `None` for an older version, and for a damaged row.
-    pub(crate) fn head(self, value: &[u8]) -> Option<Head> {
-        if self.column == Column::Data {
-            RowHead::decode(value).ok().map(|row| row.head)
-        } else {
-            None
+    /// A damaged row counts as history.
+    pub(crate) fn footprint(self, value: &[u8]) -> Footprint {
+        match (self.column == Column::Data).then(|| RowHead::decode(value)) {
+            Some(Ok(row)) => Footprint::of_current(self.key, value, &row.head),
+            _ => Footprint { bytes: self.key.len() + value.len(), ..Footprint::default() },
+        }
+    }
+}
+
+/// What counts of a row. The default stands for no row.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Footprint {
+    bytes: usize,
+    /// `None` for an older version.
+    body: Option<BodyKind>,
+    expires_at: Option<UnixMillis>,
+}
+
+impl Footprint {
+    pub(crate) const fn of_current(row_key: &[u8], value: &[u8], head: &Head) -> Self {
+        Self {
+            bytes: row_key.len() + value.len(),
+            body: Some(head.body),
+            expires_at: head.expires_at,
         }
     }
 
-    /// What the row takes at a time, and when an expiry changes that.
-    pub(crate) fn usage(self, value: &[u8], now: UnixMillis) -> (Usage, Option<UnixMillis>) {
-        let bytes = i64::try_from(self.key.len() + value.len()).unwrap_or(0);
-        match self.head(value).filter(|head| head.absence(now).is_none()) {
-            Some(head) => {
-                (Usage { keys: i64::from(!self.is_metadata()), bytes, history: 0 }, head.expires_at)
-            }
-            None => (Usage { history: bytes, ..Usage::default() }, None),
+    pub(crate) fn usage(self, now: UnixMillis) -> Usage {
+        let bytes = i64::try_from(self.bytes).unwrap_or(0);
+        match self.body.filter(|_| self.expires_at.is_none_or(|expiry| now < expiry)) {
+            Some(BodyKind::Tombstone) | None => Usage { history: bytes, ..Usage::default() },
+            Some(body) => Usage { keys: i64::from(body == BodyKind::Value), bytes, history: 0 },
         }
+    }
+
+    /// When its usage changes next.
+    pub(crate) fn next_expiry(self, now: UnixMillis) -> Option<UnixMillis> {
+        self.expires_at.filter(|expiry| now < *expiry)
     }
 }
 
@@ -68,8 +88,8 @@ pub(crate) fn scans<'a>(
         let (start, end) = prefix.range_with_own(kind);
         let [from, to] = [&start, &end].map(|row| rows::revisions_from(kind, row));
         [
-            (Column::Data, store.scan(Column::Data, &start, &end)),
-            (Column::Revisions, store.scan(Column::Revisions, from, to)),
+            (Column::Data, store.scan_once(Column::Data, &start, &end)),
+            (Column::Revisions, store.scan_once(Column::Revisions, from, to)),
         ]
     };
     [Kind::Value, Kind::Meta].into_iter().flat_map(of_kind).collect()

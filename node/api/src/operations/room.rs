@@ -18,8 +18,9 @@ use super::Error;
 pub(crate) const SMALL_RESPONSE: usize = 64 << 10;
 /// Building a response takes so many times its size, since its buffer is copied when it grows.
 const WORKING_COPIES: usize = 2;
-/// A response that did not fit waits for so many times what it has reached, so that little is built in vain.
-const GROWTH: usize = 16;
+/// A response that did not fit first waits for this size, and only then for its limit. So a modest one need not queue behind
+/// the large ones of its user, and little of those is built in vain.
+const MODEST_RESPONSE: usize = 256 << 10;
 /// Clients give up after 30 seconds, and should still have time for another node.
 const LONGEST_WAIT: Duration = Duration::from_secs(20);
 
@@ -96,7 +97,12 @@ impl Room {
     /// Waits for more room than the last attempt has needed.
     pub(crate) async fn wait(&self) -> Result<(), Error> {
         let used = self.lock().used;
-        let wanted = working_size((used * GROWTH).min(self.expected).max(used + used / 4));
+        let expected = if used <= MODEST_RESPONSE {
+            MODEST_RESPONSE.min(self.expected)
+        } else {
+            self.expected
+        };
+        let wanted = working_size(expected.max(used + used / 4));
         loop {
             // Boxed: it would otherwise enlarge the future of every read.
             if let Some(lease) =

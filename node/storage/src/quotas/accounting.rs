@@ -7,18 +7,18 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Quota, Quotas, covering, lock};
 use crate::store::{Batch, Change, Column, Flush, Store, StoreError};
-use crate::usage::{self, CountedRow};
+use crate::usage::{self, CountedRow, Footprint};
 
 impl Quotas {
     /// Writes a batch, and adds its changes to the quotas. They are taken from the rows, so no kind of write can forget them.
     ///
-    /// Looking for a revision that a put replaces is wasted unless the batch `may_repeat_revisions`.
+    /// `replaced` returns what a put replaces, if the writer knows that without another read.
     pub(crate) fn write(
         &self,
         store: &dyn Store,
         batch: &Batch,
         flush: Flush,
-        may_repeat_revisions: bool,
+        replaced: impl Fn(CountedRow<'_>) -> Option<Footprint>,
     ) -> Result<(), StoreError> {
         // Only the writer changes this map, so nobody waits for it meanwhile.
         let all = self.read();
@@ -29,17 +29,20 @@ impl Quotas {
         let mut changes = SmallVec::<[_; 4]>::new();
         for (row, after) in last_changes(batch) {
             let mut quotas = covering(&all, row).peekable();
-            let is_new =
-                row.column == Column::Revisions && after.is_some() && !may_repeat_revisions;
+            if quotas.peek().is_none() {
+                continue;
+            }
             // A damaged row must not fail the writes of a whole group.
-            let before = (quotas.peek().is_some() && !is_new)
-                .then(|| store.get(row.column, row.key).ok().flatten())
-                .flatten();
+            let read = || Some(row.footprint(&store.get(row.column, row.key).ok()??));
+            let before = after.and_then(|_| replaced(row)).or_else(read).unwrap_or_default();
+            let after = after.map(|value| row.footprint(value)).unwrap_or_default();
             for quota in quotas {
                 let as_of = lock(&quota.account).as_of;
-                let [(before, _), (after, expiry)] = [before.as_deref(), after]
-                    .map(|value| value.map(|value| row.usage(value, as_of)).unwrap_or_default());
-                changes.push((quota, after - before, expiry));
+                changes.push((
+                    quota,
+                    after.usage(as_of) - before.usage(as_of),
+                    after.next_expiry(as_of),
+                ));
             }
         }
         store.write(batch, flush)?;
@@ -73,9 +76,9 @@ impl Quotas {
             while let Some((row_key, value)) = rows.next()? {
                 usage::check_wanted(stop)?;
                 let Some(row) = CountedRow::new(column, row_key) else { continue };
-                let (usage, expiry) = row.usage(value, now);
-                counted += usage;
-                next_expiry = earlier(next_expiry, expiry);
+                let footprint = row.footprint(value);
+                counted += footprint.usage(now);
+                next_expiry = earlier(next_expiry, footprint.next_expiry(now));
             }
         }
         quota.add(counted - assumed, next_expiry);

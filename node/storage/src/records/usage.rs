@@ -97,7 +97,7 @@ impl<'a> Walk<'a> {
                     .find(|path| path.len() > self.prefix_length)
                     .unwrap_or(row.path)
                     .clone_into(&mut self.child);
-                self.usage = Some(row.usage(value, self.view.now).0);
+                self.usage = Some(row.footprint(value).usage(self.view.now));
             }
         }
         Ok(())

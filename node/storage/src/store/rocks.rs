@@ -515,6 +515,24 @@ struct RocksSnapshot<'a> {
     snapshot: rocksdb::Snapshot<'a>,
 }
 
+impl RocksSnapshot<'_> {
+    fn scan_with<'a>(
+        &'a self,
+        column: Column,
+        start: &[u8],
+        options: ReadOptions,
+    ) -> Box<dyn RowIterator + 'a> {
+        match self.store.family(column) {
+            Ok(family) => Box::new(RocksIterator::new(
+                self.store,
+                self.snapshot.raw_iterator_cf_opt(family, options),
+                start,
+            )),
+            Err(error) => Box::new(FailedScan(error)),
+        }
+    }
+}
+
 impl Read for RocksSnapshot<'_> {
     fn get(&self, column: Column, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         self.snapshot
@@ -523,17 +541,18 @@ impl Read for RocksSnapshot<'_> {
     }
 
     fn scan<'a>(&'a self, column: Column, start: &[u8], end: &[u8]) -> Box<dyn RowIterator + 'a> {
-        match self.store.family(column) {
-            Ok(family) => {
-                let options = range(start, end);
-                Box::new(RocksIterator::new(
-                    self.store,
-                    self.snapshot.raw_iterator_cf_opt(family, options),
-                    start,
-                ))
-            }
-            Err(error) => Box::new(FailedScan(error)),
-        }
+        self.scan_with(column, start, range(start, end))
+    }
+
+    fn scan_once<'a>(
+        &'a self,
+        column: Column,
+        start: &[u8],
+        end: &[u8],
+    ) -> Box<dyn RowIterator + 'a> {
+        let mut options = range(start, end);
+        options.fill_cache(false);
+        self.scan_with(column, start, options)
     }
 
     fn last(&self, column: Column) -> Result<Option<OwnedRow>, StoreError> {

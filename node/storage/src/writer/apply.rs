@@ -331,10 +331,10 @@ impl Applier {
         if let Some(interval) = accepted.filter(|_| accepted != self.accepted) {
             group.batch.put(Column::Local, rows::local::ACCEPTED, &rows::accepted(interval));
         }
-        for (node, timestamp) in group.latest_writes {
+        for (&node, &timestamp) in &group.latest_writes {
             local::cluster::raise_latest_write(group.store, &mut group.batch, node, timestamp);
         }
-        self.quotas.write(store, &group.batch, flush, group.has_losers)?;
+        self.quotas.write(store, &group.batch, flush, |row| group.replaced(row))?;
         self.clock_floor = clock_floor;
         self.accepted = accepted;
         self.audit = group.audit;

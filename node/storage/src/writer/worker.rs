@@ -311,7 +311,7 @@ impl Worker {
         // On a full disk, each submission is refused or applied by itself.
         if space.as_ref().is_ok_and(|space| space.allows_writes()) {
             while !pending.is_full()
-                && let Some((submission, reply)) = self.requests.next_of_group()
+                && let Some((submission, reply)) = self.requests.next_of_group(pending.bytes)
             {
                 pending.add(submission, reply);
             }

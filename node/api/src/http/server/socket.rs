@@ -2,7 +2,7 @@
 //! while, so that the client receives the response.
 
 use std::io::{self, IoSlice};
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
@@ -19,6 +19,10 @@ const CHUNK: usize = 16 << 10;
 /// The parts of a write up to this size are joined: `writev` passes through the kernel's layer of files, which `send`
 /// does not, and that costs more than the copy.
 const SMALL_WRITE: usize = 1 << 10;
+
+/// After so many bytes, a connection leaves its thread to others. A large response to a fast client would otherwise keep it
+/// for tens of milliseconds.
+const TURN_BYTES: usize = 256 << 10;
 
 /// Whether the client of a connection may still be sending data that will not be read.
 #[derive(Debug, Default)]
@@ -55,6 +59,8 @@ pub(super) struct Socket<S> {
     state: State<S>,
     unread: Arc<UnreadBytes>,
     lingering: Lingering,
+    /// What was sent in this turn.
+    sent: usize,
 }
 
 enum State<S> {
@@ -65,7 +71,25 @@ enum State<S> {
 
 impl<S> Socket<S> {
     pub(super) fn new(stream: S, unread: Arc<UnreadBytes>, lingering: Lingering) -> Self {
-        Self { state: State::Open(stream), unread, lingering }
+        Self { state: State::Open(stream), unread, lingering, sent: 0 }
+    }
+
+    fn write_in_turn(
+        &mut self,
+        context: &mut Context<'_>,
+        write: impl FnOnce(&mut S, &mut Context<'_>) -> Poll<io::Result<usize>>,
+    ) -> Poll<io::Result<usize>> {
+        let State::Open(stream) = &mut self.state else {
+            return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
+        };
+        if self.sent >= TURN_BYTES {
+            self.sent = 0;
+            // Unlike a plain wake, this lets the runtime look for other ready sockets first.
+            ready!(pin!(tokio::task::yield_now()).poll(context));
+        }
+        let sent = ready!(write(stream, context))?;
+        self.sent += sent;
+        Poll::Ready(Ok(sent))
     }
 }
 
@@ -104,10 +128,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> AsyncWrite for Socket<S
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        match &mut self.state {
-            State::Open(stream) => Pin::new(stream).poll_write(context, bytes),
-            _ => Poll::Ready(Err(io::ErrorKind::BrokenPipe.into())),
-        }
+        let bytes = &bytes[..bytes.len().min(TURN_BYTES)];
+        self.write_in_turn(context, |stream, context| Pin::new(stream).poll_write(context, bytes))
     }
 
     fn poll_write_vectored(
@@ -118,9 +140,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> AsyncWrite for Socket<S
         if let Some(joined) = join(slices, &mut [0; SMALL_WRITE]) {
             return self.poll_write(context, joined);
         }
-        match &mut self.state {
-            State::Open(stream) => Pin::new(stream).poll_write_vectored(context, slices),
-            _ => Poll::Ready(Err(io::ErrorKind::BrokenPipe.into())),
+        let (short, long) =
+            slices.split_at(slices.iter().take_while(|slice| slice.len() <= TURN_BYTES).count());
+        match long.first() {
+            Some(long) if short.iter().all(|slice| slice.is_empty()) => {
+                self.poll_write(context, long)
+            }
+            _ => self.write_in_turn(context, |stream, context| {
+                Pin::new(stream).poll_write_vectored(context, short)
+            }),
         }
     }
 

@@ -4,7 +4,7 @@
 
 use kvs_client::full::VERSION_BYTES;
 use kvs_core::quota::Usage;
-use kvs_core::{Key, Value};
+use kvs_core::{Key, PermissionGuard, Value};
 use kvs_storage::quotas::Reservation;
 
 use super::{Change, Intent};
@@ -15,10 +15,14 @@ pub(super) async fn reserve(
     context: &Context,
     key: &Key,
     value: &Value,
+    guard: Option<PermissionGuard>,
     deleted: &[Key],
 ) -> Result<Vec<Reservation>, Error> {
     let quotas = context.database().quotas().of(key);
-    let is_new = quotas.iter().any(|quota| quota.limits_keys()) && !has_value(context, key).await?;
+    let is_new = match guard {
+        Some(found) => !found.present,
+        None => quotas.iter().any(|quota| quota.limits_keys()) && !has_value(context, key).await?,
+    };
     let bytes = i64::try_from(VERSION_BYTES + key.as_str().len() + value.stored_len()).unwrap_or(0);
     let growth = Usage { keys: is_new.into(), bytes, history: 0 };
     let reserved =

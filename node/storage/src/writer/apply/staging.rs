@@ -10,6 +10,7 @@ use super::revision_list::{self, Entry};
 use super::{AcceptedVersion, Applier, Arrival, Group};
 use crate::audit_log::EntryContent;
 use crate::store::{Column, StoreError, rows};
+use crate::usage::{CountedRow, Footprint};
 
 /// Size of an allocation for accepted versions.
 const CHUNK_BYTES: usize = 32 << 10;
@@ -24,6 +25,8 @@ pub(super) struct Current {
     pub(super) last_received: Option<Rank>,
     /// The version that has last lost against it in this group. A new node receives a history from the newest to the oldest.
     pub(super) last_lost: Option<(RevisionId, Body)>,
+    /// The row that the store has until the group is committed.
+    pub(super) stored: Footprint,
 }
 
 impl Current {
@@ -62,6 +65,7 @@ impl Applier {
         let head = version.head();
         let item = self.digest_item(key, &head);
         let mut revisions = Vec::new();
+        let stored = replaced.as_ref().map(|(old, _)| old.stored).unwrap_or_default();
         if let Some((old, reason)) = replaced {
             group.batch.note_obsolete(old.value.len());
             rows::delete_index(&mut group.batch, key, &old.head, old.local_fields.sequence);
@@ -95,7 +99,7 @@ impl Applier {
         group.batch.note_current(value.len());
         self.follow_format(group, record, version);
         self.follow_retention(group, record, version);
-        Current { head, local_fields, value, last_received: None, last_lost: None }
+        Current { head, local_fields, value, last_received: None, last_lost: None, stored }
     }
 
     /// Adds a committed version that this node accepted to the outcome. If it arrived from a peer, the node had lost the
@@ -226,7 +230,23 @@ impl Group<'_> {
         let Some(value) = self.store.get(Column::Data, key)? else { return Ok(None) };
         self.loaded_bytes += value.len();
         let (local_fields, head) = rows::read_head(key, &value)?;
-        Ok(Some(Current { head, local_fields, value, last_received: None, last_lost: None }))
+        let stored = Footprint::of_current(key, &value, &head);
+        Ok(Some(Current {
+            head,
+            local_fields,
+            value,
+            last_received: None,
+            last_lost: None,
+            stored,
+        }))
+    }
+
+    /// What the put of a row replaces, if that is known.
+    pub(super) fn replaced(&self, row: CountedRow<'_>) -> Option<Footprint> {
+        match row.column {
+            Column::Data => Some(self.overlay.get(row.key)?.as_ref()?.stored),
+            _ => (!self.has_losers).then(Footprint::default),
+        }
     }
 
     /// Estimates the size of a record's history from its newest revision. One that cannot be read counts as empty.
