@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 // The modules of each crate, each behind those that it may use.
-const STORAGE: &str = "note store audit_log digest local clock caller erased writer records mount_check planted_conflict";
+const STORAGE: &str = "note store audit_log digest local clock caller erased pool usage quotas writer records mount_check planted_conflict";
 const RUNTIME: &str = "auth audit database cluster backup node";
 const API: &str = "operations http";
 /// The crates and names by which code would depend on HTTP.

@@ -15,10 +15,8 @@ use kvs_core::{Key, Kind, Prefix, UnixMillis, Version};
 use kvs_system::format::size;
 use smallvec::SmallVec;
 
-use crate::records;
 use crate::store::{Column, Read, StoreError, rows};
 use crate::usage::{CountedRow, SEPARATOR};
-use crate::writer::{CommitObserver, Outcome};
 
 /// By the stored path of their prefix.
 type ByPath = HashMap<Vec<u8>, Arc<Quota>>;
@@ -63,11 +61,22 @@ pub struct Level {
     pub used: Usage,
 }
 
+/// Why a write is refused.
+#[derive(Debug)]
+pub struct Exceeded {
+    level: Level,
+    /// By that write, and by those that were admitted before it and have not ended.
+    wanted: Usage,
+}
+
 impl Quotas {
     pub fn load(store: &dyn Read) -> Result<Self, StoreError> {
         let quotas = Self::default();
-        for (row_key, version) in records::versions_in(store, RuleKind::Quota.range())? {
-            quotas.update(&rows::record_of(&row_key)?.key, &version);
+        let (start, end) = RuleKind::Quota.range();
+        let mut stored = store.scan(Column::Data, &start, &end);
+        while let Some((row_key, value)) = stored.next()? {
+            quotas
+                .update(&rows::record_of(row_key)?.key, &rows::decode(row_key, value.to_vec())?.1);
         }
         Ok(quotas)
     }
@@ -104,7 +113,11 @@ impl Quotas {
         levels
     }
 
-    fn update(&self, record: &Key, version: &Version) {
+    /// Follows a committed system record, if it is that of a quota.
+    pub(crate) fn update(&self, record: &Key, version: &Version) {
+        if RuleKind::of(record) != Some(RuleKind::Quota) {
+            return;
+        }
         let mut all = self.all.write().unwrap_or_else(PoisonError::into_inner);
         let Some(rule) = rules::parse::<QuotaRule>(version) else {
             return all.retain(|_, quota| quota.record != *record);
@@ -128,16 +141,6 @@ impl Quotas {
     }
 }
 
-impl CommitObserver for Quotas {
-    fn committed(&self, outcome: &Outcome) {
-        for (key, version) in &outcome.system {
-            if RuleKind::of(key) == Some(RuleKind::Quota) {
-                self.update(key, version);
-            }
-        }
-    }
-}
-
 impl Quota {
     pub fn state(&self) -> (QuotaRule, Usage) {
         let account = lock(&self.account);
@@ -153,7 +156,11 @@ impl Quota {
     }
 
     /// `deleted` are keys with a value that the same commit deletes.
-    pub fn reserve(self: Arc<Self>, growth: Usage, deleted: &[Key]) -> Result<Reservation, Level> {
+    pub fn reserve(
+        self: Arc<Self>,
+        growth: Usage,
+        deleted: &[Key],
+    ) -> Result<Reservation, Exceeded> {
         let freed = deleted
             .iter()
             .filter(|key| self.prefix.covers(key) || self.prefix.as_str() == key.as_str());
@@ -162,7 +169,9 @@ impl Quota {
         let mut taken = account.used - freed;
         taken += account.reserved;
         if let Some(limit) = account.rule.exceeded(taken, growth) {
-            return Err(Level { prefix: self.prefix.clone(), limit, used: account.used });
+            taken += growth;
+            let level = Level { prefix: self.prefix.clone(), limit, used: account.used };
+            return Err(Exceeded { level, wanted: taken - account.used });
         }
         account.reserved += growth;
         drop(account);
@@ -186,8 +195,8 @@ impl Level {
         match self.limit {
             Limit::Keys(_) => "delete keys, or have an administrator raise the quota",
             Limit::Bytes(_) => {
-                "`kvs du` shows what takes the space, and deleted values still count as history: shorten the retention \
-                 period, run `kvs erase` for large keys, or have an administrator raise the quota"
+                "`kvs du` shows what takes the space, and deleted values still count as history: have an administrator raise \
+                 the quota, or give up old versions, and rollbacks to them, with `kvs retention set` or `kvs erase`"
             }
         }
     }
@@ -208,6 +217,21 @@ impl fmt::Display for Level {
                 size(history)
             ),
         }
+    }
+}
+
+impl fmt::Display for Exceeded {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let wanted = match self.level.limit {
+            Limit::Keys(_) => self.wanted.keys.to_string(),
+            Limit::Bytes(_) => size(unsigned(self.wanted.all_bytes())),
+        };
+        write!(
+            f,
+            "{}, and the writes in progress need {wanted} more; {}",
+            self.level,
+            self.level.advice()
+        )
     }
 }
 

@@ -49,7 +49,7 @@ pub enum Denial {
     #[error(transparent)]
     ScopeNotHeld(#[from] MissingScope),
     #[error(
-        "modes give this group access to keys, so changing its members requires being one of them, or the scope {0} on those keys"
+        "modes give this group access to keys, so changing it requires being a member, or the scope {0} on those keys"
     )]
     GroupOfModes(Right),
     /// The caller may not write the key, nor know whether it exists.

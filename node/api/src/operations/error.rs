@@ -11,7 +11,7 @@ use kvs_runtime::database::{Contended, ReadError};
 use kvs_runtime::node::Unwritable;
 use kvs_runtime::node::accounts::AccountError;
 use kvs_runtime::node::edge::{NotCopied, OwnedElsewhere};
-use kvs_storage::quotas::Level;
+use kvs_storage::quotas::Exceeded;
 use kvs_storage::records::BadCursor;
 use kvs_storage::store::StoreError;
 use kvs_storage::writer::{SubmitError, WriteError};
@@ -172,8 +172,8 @@ pub enum Error {
         "this node has no memory left for another large response to this user; try again in a moment"
     )]
     ResponsesFull,
-    #[error("this would exceed a quota: {}; {}", .0, .0.advice())]
-    QuotaExceeded(Box<Level>),
+    #[error("this would exceed a quota: {0}")]
+    QuotaExceeded(Box<Exceeded>),
     #[error("the node is stopping; use another node")]
     Stopping,
     #[error("the node is not ready: {0}")]

@@ -102,7 +102,6 @@ impl Opened {
                 metadata.clone(),
                 authenticator.clone(),
                 schemas.clone(),
-                quotas.clone(),
                 edges.clone(),
                 deployments.clone(),
             ],

@@ -1,12 +1,12 @@
 //! Keeps the use of each quota equal to the rows of its prefix.
 
-use kvs_core::UnixMillis;
 use kvs_core::quota::Usage;
+use kvs_core::{Prefix, UnixMillis};
 use smallvec::SmallVec;
 use tokio_util::sync::CancellationToken;
 
 use super::{Quota, Quotas, covering, lock};
-use crate::store::{Batch, Change, Column, Flush, Store, StoreError};
+use crate::store::{Batch, Change, Column, Flush, Read, Store, StoreError};
 use crate::usage::{self, CountedRow, Footprint};
 
 impl Quotas {
@@ -68,19 +68,12 @@ impl Quotas {
             let _between_commits = lock(&self.committing);
             let snapshot = store.snapshot();
             let mut account = lock(&quota.account);
-            (account.as_of, account.next_expiry, account.is_counted) = (now, None, false);
+            (account.as_of, account.next_expiry) = (now, None);
             (snapshot, account.used)
         };
-        let (mut counted, mut next_expiry) = (Usage::default(), None);
-        for (column, mut rows) in usage::scans(&*snapshot, &quota.prefix) {
-            while let Some((row_key, value)) = rows.next()? {
-                usage::check_wanted(stop)?;
-                let Some(row) = CountedRow::new(column, row_key) else { continue };
-                let footprint = row.footprint(value);
-                counted += footprint.usage(now);
-                next_expiry = earlier(next_expiry, footprint.next_expiry(now));
-            }
-        }
+        let scanned = scan(&*snapshot, &quota.prefix, now, stop);
+        let (counted, next_expiry) =
+            scanned.inspect_err(|_| lock(&quota.account).is_counted = false)?;
         quota.add(counted - assumed, next_expiry);
         lock(&quota.account).is_counted = true;
         Ok(())
@@ -99,6 +92,26 @@ impl Quota {
         account.used += change;
         account.next_expiry = earlier(account.next_expiry, expiry);
     }
+}
+
+/// What a prefix takes, and when the next of its values expires.
+fn scan(
+    store: &dyn Read,
+    prefix: &Prefix,
+    now: UnixMillis,
+    stop: &CancellationToken,
+) -> Result<(Usage, Option<UnixMillis>), StoreError> {
+    let (mut counted, mut next_expiry) = (Usage::default(), None);
+    for (column, mut rows) in usage::scans(store, prefix) {
+        while let Some((row_key, value)) = rows.next()? {
+            usage::check_wanted(stop)?;
+            let Some(row) = CountedRow::new(column, row_key) else { continue };
+            let footprint = row.footprint(value);
+            counted += footprint.usage(now);
+            next_expiry = earlier(next_expiry, footprint.next_expiry(now));
+        }
+    }
+    Ok((counted, next_expiry))
 }
 
 /// Each row of a version that a batch changes, with the value that it ends with.

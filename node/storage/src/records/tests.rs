@@ -55,7 +55,6 @@ impl Fixture {
         let now = UnixMillis(self.now);
         let done = self.applier.apply(&self.store, [write], &[], now, Flush::Later).unwrap();
         self.metadata.committed(&done);
-        self.quotas.committed(&done);
     }
 
     fn put(&mut self, key: &str, expiry: Expiry) {

@@ -110,8 +110,8 @@ struct Group<'a> {
     author: Subject,
     /// Whether that write is a step of a rollback.
     is_rollback: bool,
-    /// Whether it keeps a version that has lost, which the history may have already.
-    has_losers: bool,
+    /// Whether it adds a version to the history that may be there already: one that has lost, or has returned after its purge.
+    may_repeat_revisions: bool,
 }
 
 impl Applier {
@@ -142,7 +142,7 @@ impl Applier {
         Self { audit: Some(audit), ..self }
     }
 
-    /// Also adds each commit to the use of these quotas.
+    /// Also keeps these quotas and their use up to date.
     #[must_use]
     pub fn with_quotas(self, quotas: Arc<Quotas>) -> Self {
         Self { quotas, ..self }
@@ -302,7 +302,7 @@ impl Applier {
             audit: self.audit.clone(),
             author: Subject::Node,
             is_rollback: false,
-            has_losers: false,
+            may_repeat_revisions: false,
         }
     }
 
@@ -335,6 +335,9 @@ impl Applier {
             local::cluster::raise_latest_write(group.store, &mut group.batch, node, timestamp);
         }
         self.quotas.write(store, &group.batch, flush, |row| group.replaced(row))?;
+        for (key, version) in &group.outcome.system {
+            self.quotas.update(key, version);
+        }
         self.clock_floor = clock_floor;
         self.accepted = accepted;
         self.audit = group.audit;

@@ -44,6 +44,7 @@ async fn a_group_that_modes_name_is_joined_only_with_the_consent_of_someone_who_
             "modes give this group access",
         );
     }
+    node.call(&other, "PATCH /api/groups/vault", r#"{"scopes":["read"]}"#).await.expect(403);
     node.user("colleague", &["read"]).await;
     node.call(&member, "PUT /api/groups/vault/members/colleague", "").await.expect(204);
     node.stop().await;

@@ -307,8 +307,9 @@ const BITS: [(&str, &[(char, u16)]); 12] = [
 ];
 
 /// Operations on many keys, which omit unreadable ones, or on none.
-const FILTERED: [&str; 9] = [
+const FILTERED: [&str; 10] = [
     "list_retentions",
+    "list_quotas",
     "list_schemas",
     "list_children",
     "read_tree",

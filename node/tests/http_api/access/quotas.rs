@@ -61,7 +61,11 @@ async fn no_way_of_writing_passes_a_limit_of_keys() {
     node.call(&team, "PUT /kv/shop/a", "1").await.expect(201);
     let items = ["shop/x", "shop/y", "shop/z"].map(put);
     let atomic = json!({ "atomic": true, "items": items }).to_string();
-    node.call(&team, "POST /kv/_batch", atomic).await.assert_kind(409, "quota-exceeded");
+    node.call(&team, "POST /kv/_batch", atomic).await.assert_problem(
+        409,
+        "quota-exceeded",
+        "1 of 3 keys, and the writes in progress need 3 more",
+    );
     let each = node
         .call(&team, "POST /kv/_batch?dry_run", json!({ "items": items }).to_string())
         .await
@@ -102,7 +106,7 @@ async fn an_expired_value_leaves_room_for_another_key() {
 }
 
 #[tokio::test]
-async fn a_deployment_is_taken_back_whatever_the_quota_says() {
+async fn a_deployment_is_taken_back_beyond_a_quota_but_not_in_an_endless_loop() {
     let (node, team) = limited(json!({ "max_keys": 1 })).await;
     let deploy = async |request: Value| {
         node.call(&team, "POST /kv/shop/_deployments", request.to_string()).await
@@ -115,8 +119,14 @@ async fn a_deployment_is_taken_back_whatever_the_quota_says() {
         .await
         .assert_kind(409, "quota-exceeded");
     deploy(json!({ "id": "d-4", "previous": "d-2", "undo": "d-2" })).await.expect(201);
-    deploy(json!({ "id": "d-5", "previous": "d-4", "restore": "d-2" })).await.expect(201);
-    node.call(&team, "DELETE /kv/shop/b", "").await.expect(204);
+    for number in 5..=15 {
+        let [id, previous, restore] =
+            [number, number - 1, 1 + number % 2].map(|number| format!("d-{number}"));
+        deploy(json!({ "id": id, "previous": previous, "restore": restore }))
+            .await
+            .expect(if number < 15 { 201 } else { 409 });
+    }
+    node.call(&team, "DELETE /kv/shop/a", "").await.expect(204);
     node.stop().await;
 }
 

@@ -71,6 +71,9 @@ pub(crate) fn no_content() -> Response<Body> {
 /// encrypted.
 pub(crate) const LIST_END: usize = 8 << 10;
 
+/// The initial capacity of a list.
+const SHORT_LIST: usize = 2 << 10;
+
 /// Writes the JSON of a list.
 #[derive(Debug)]
 pub(crate) struct ListBody {
@@ -83,7 +86,9 @@ pub(crate) struct ListBody {
 impl ListBody {
     pub(crate) fn new(answer_size: usize) -> Self {
         let limit = answer_size.saturating_sub(LIST_END);
-        Self { text: br#"{"items":["#.to_vec(), count: 0, limit }
+        let mut text = Vec::with_capacity(SHORT_LIST);
+        text.extend_from_slice(br#"{"items":["#);
+        Self { text, count: 0, limit }
     }
 
     /// Adds an item if it fits. The first one always does: otherwise clients could not get past it.

@@ -5,6 +5,7 @@ use kvs_client::full::{Deployment, DeploymentKind, DeploymentRequest, LastStage}
 use kvs_core::{Format, Key, Prefix, Right, Timestamp, UnixMillis};
 use kvs_runtime::database::deployments::DeployedPrefix;
 use kvs_storage::local;
+use kvs_storage::records::deployments::StoredEntry;
 
 use super::plan::{Known, Plan, Source, Step};
 use super::records::Prepared;
@@ -16,6 +17,8 @@ use crate::operations::{Context, Error, history};
 
 const MAX_MESSAGE_BYTES: usize = 1_000;
 const MAX_NAME_BYTES: usize = 100;
+/// After so many rollbacks in a row, quotas apply to the next. A job that alternates between two would fill the disk.
+const FREE_ROLLBACKS: usize = 10;
 
 /// A well-formed request of a caller with the scopes for its prefix.
 pub(crate) struct Request {
@@ -63,10 +66,11 @@ impl Request {
         items: Atomic,
         acks: AckParameters,
     ) -> Result<(Vec<DeploymentChange>, Vec<(Key, Error)>), Error> {
-        let Prepared { plan, schemas, .. } = self.prepare(context, items).await?;
+        let Prepared { plan, schemas, list, .. } = self.prepare(context, items).await?;
 
         Acks::check(context, acks, plan.intents.iter().map(key_of)).await?;
-        let atomic = Atomic::new(plan.intents)?.of_deployment(schemas.new, self.is_revert());
+        let atomic =
+            Atomic::new(plan.intents)?.of_deployment(schemas.new, self.passes_quotas(&list));
         let refusals =
             write::dry_run(context, atomic.intents(), &atomic.together(context).await?).await?;
         let mut shown = if self.is_revert() { ShownValues::of(context) } else { ShownValues(0) };
@@ -142,7 +146,7 @@ impl Request {
             context.session.note_rules();
         }
         let atomic = Atomic::new(prepared.plan.intents)?
-            .of_deployment(prepared.schemas.new, self.is_revert());
+            .of_deployment(prepared.schemas.new, self.passes_quotas(&prepared.list));
         match atomic.commit(context, &records).await {
             Err(Error::Precondition(_)) => {
                 let deployed = context.database().deployments().of(&self.prefix);
@@ -189,6 +193,12 @@ impl Request {
 
     const fn is_revert(&self) -> bool {
         self.fields.undo.is_some() || self.fields.restore.is_some()
+    }
+
+    /// `earlier` has the deployments of the prefix, newest first.
+    fn passes_quotas(&self, earlier: &[StoredEntry]) -> bool {
+        let in_a_row = earlier.iter().take_while(|stored| stored.entry.restores.is_some()).count();
+        self.fields.undo.is_some() || self.fields.restore.is_some() && in_a_row < FREE_ROLLBACKS
     }
 
     fn check_turn(&self, deployed: &DeployedPrefix) -> Result<(), Error> {

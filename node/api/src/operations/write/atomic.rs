@@ -15,7 +15,7 @@ use crate::operations::{Context, Error};
 pub(crate) struct Atomic {
     intents: Vec<Intent>,
     schemas: Vec<NewSchema>,
-    is_revert: bool,
+    passes_quotas: bool,
 }
 
 impl Atomic {
@@ -37,17 +37,17 @@ impl Atomic {
                 intent.change = Change::Tombstone;
             }
         }
-        Ok(Self { intents, schemas: Vec::new(), is_revert: false })
+        Ok(Self { intents, schemas: Vec::new(), passes_quotas: false })
     }
 
     /// The records of these schemas must be among those that are committed.
-    pub(crate) fn of_deployment(self, schemas: Vec<NewSchema>, is_revert: bool) -> Self {
-        Self { schemas, is_revert, ..self }
+    pub(crate) fn of_deployment(self, schemas: Vec<NewSchema>, passes_quotas: bool) -> Self {
+        Self { schemas, passes_quotas, ..self }
     }
 
     pub(crate) async fn together(&self, context: &Context) -> Result<Together, Error> {
         let deleted = quota::deleted_keys(context, &self.intents).await?;
-        Ok(Together { schemas: self.schemas.clone(), deleted, is_revert: self.is_revert })
+        Ok(Together { schemas: self.schemas.clone(), deleted, passes_quotas: self.passes_quotas })
     }
 
     pub(crate) const fn check_size(keys: usize, bytes: usize) -> Result<(), Error> {

@@ -29,13 +29,13 @@ pub(crate) struct Together {
     pub(super) schemas: Vec<NewSchema>,
     /// Keys that leave their quotas.
     pub(super) deleted: Vec<Key>,
-    /// Whether it takes a deployment back. No quota may keep a team from that.
-    pub(super) is_revert: bool,
+    /// No quota may keep a team from taking a deployment back.
+    pub(super) passes_quotas: bool,
 }
 
 /// A write on its own.
 pub(crate) static ALONE: Together =
-    Together { schemas: Vec::new(), deleted: Vec::new(), is_revert: false };
+    Together { schemas: Vec::new(), deleted: Vec::new(), passes_quotas: false };
 
 impl Checked {
     /// A write of metadata, a rule or an erasure, which have checks of their own.
@@ -92,7 +92,7 @@ pub(super) async fn prepare_with(
     let mut reservations = Vec::new();
     if let Command::Put { body: body @ Body::Value(value), .. } = &command {
         schemas::enforce(context, key, body, &together.schemas).await?;
-        if !together.is_revert {
+        if !together.passes_quotas {
             reservations = quota::reserve(context, key, value, guard, &together.deleted).await?;
         }
     }

@@ -27,7 +27,7 @@ pub(super) async fn reserve(
     let growth = Usage { keys: is_new.into(), bytes, history: 0 };
     let reserved =
         quotas.into_iter().map(|quota| quota.reserve(growth, if is_new { deleted } else { &[] }));
-    reserved.collect::<Result<_, _>>().map_err(|level| Error::QuotaExceeded(level.into()))
+    reserved.collect::<Result<_, _>>().map_err(|exceeded| Error::QuotaExceeded(exceeded.into()))
 }
 
 /// The keys that these intents free for new ones.

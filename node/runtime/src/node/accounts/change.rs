@@ -160,6 +160,8 @@ impl AccountAdmin<'_> {
             let mut changed = group.clone();
             changed.scopes = scopes.clone().unwrap_or(changed.scopes);
             may_change(&self.scopes, &group.scopes, &changed.scopes)?;
+            // Even a further scope would keep the lead of that team from changing the members.
+            self.check_modes_of(group.id).await?;
             let fields = scopes.iter().map(|_| Field::Scopes).collect();
             if self
                 .edit(&mut attempts, &AccountRecord::Group(changed.clone()), version, fields)

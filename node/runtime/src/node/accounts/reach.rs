@@ -28,7 +28,7 @@ impl AccountAdmin<'_> {
             .union(&of_devices.unwrap_or(ScopeSet::EMPTY))
     }
 
-    /// Checks that the caller may decide who is in a group that modes give access to. It must be a member, or be able to
+    /// Checks that the caller may change a group that modes give access to. It must be a member, or be able to
     /// change or bypass these modes anyway.
     pub(super) async fn check_modes_of(&self, group: GroupId) -> Result<(), AccountError> {
         let database = self.node.database();

@@ -61,6 +61,7 @@ impl Applier {
         } else if self.retains(group, record)
             && let Some(version) = codec::version_parts(&current.value)
         {
+            group.may_repeat_revisions = true;
             let id = codec::RevisionId { timestamp: head.timestamp, uuid: head.uuid };
             rows::put_revision(
                 &mut group.batch,

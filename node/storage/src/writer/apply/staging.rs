@@ -159,7 +159,7 @@ impl Applier {
         let (_, version) =
             codec::decode_row_value(&Bytes::from(current.value.clone())).map_err(named)?;
         group.outcome.superseded.push(reason);
-        group.has_losers = true;
+        group.may_repeat_revisions = true;
         let mut revisions = current.local_fields.revisions.clone();
         let encoded = codec::encode(lost, self.format);
         let entry = Entry { id, is_repeated: current.repeats(id, lost) };
@@ -195,6 +195,7 @@ impl Applier {
         let mut limits = self.revision_limits;
         limits.count += usize::from(group.is_rollback && limits.count > 0);
         let is_retained = self.retains(group, record);
+        group.may_repeat_revisions |= entry.id.timestamp <= self.purge_horizon;
         limits.trim(revisions, current, group.now.safe, |removed| {
             if removed != entry.id && !is_retained {
                 rows::delete_revision(&mut group.batch, (record.kind, key), removed);
@@ -245,7 +246,7 @@ impl Group<'_> {
     pub(super) fn replaced(&self, row: CountedRow<'_>) -> Option<Footprint> {
         match row.column {
             Column::Data => Some(self.overlay.get(row.key)?.as_ref()?.stored),
-            _ => (!self.has_losers).then(Footprint::default),
+            _ => (!self.may_repeat_revisions).then(Footprint::default),
         }
     }
 

@@ -45,17 +45,20 @@ impl ListTime {
         prefix: Prefix,
         write: impl Fn(&View<'_>, &Prefix, &Room) -> Result<Vec<u8>, StoreError> + Send + Sync + 'static,
     ) -> Result<(Room, Vec<u8>), Problem> {
-        let (room, write) = (call.room(), Arc::new(write));
+        let (room, shared) = (call.room(), Arc::new((prefix, write)));
         let writing = room.fill(|room| {
-            let (prefix, write) = (prefix.clone(), write.clone());
+            let (prefix, _) = &*shared;
+            let shared = shared.clone();
+            let write = move |view: &View<'_>| {
+                let (prefix, write) = &*shared;
+                write(view, prefix, &room)
+            };
             async move {
                 if self.moment.is_some() {
-                    return self
-                        .view(call, prefix, move |view, prefix| write(view, prefix, &room))
-                        .await;
+                    return self.view(call, prefix.clone(), move |view, _| write(view)).await;
                 }
                 let range = prefix.range_with_own(Kind::Value);
-                Ok(call.list(range, move |view| write(view, &prefix, &room)).await?)
+                Ok(call.list(range, write).await?)
             }
         });
         let body = writing.await?;

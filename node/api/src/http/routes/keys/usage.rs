@@ -2,9 +2,9 @@
 
 use kvs_client::Page;
 use kvs_client::full::{PrefixUsage, Quota, QuotaRequest, UsageReport};
-use kvs_core::Prefix;
 use kvs_core::quota::{QuotaRule, Usage, unsigned};
 use kvs_core::rules::RuleKind;
+use kvs_core::{Prefix, Right};
 
 use crate::http::handler::query::MAX_ITEMS;
 use crate::http::handler::response::{json, no_content};
@@ -42,7 +42,9 @@ pub(crate) async fn list_quotas(call: Call, asked: Prefix) -> HandlerResult {
     call.query.finish()?;
     let mut items = Vec::new();
     for quota in call.database().quotas().all() {
-        if rules::is_listed(&call, &quota.prefix, &asked) {
+        let is_managed =
+            call.caller.permits(Right::UpdateCluster) && quota.prefix.overlaps(asked.as_str());
+        if is_managed || rules::is_listed(&call, &quota.prefix, &asked) {
             if !quota.is_counted() {
                 call.database().count_quota(quota.clone()).await?;
             }
