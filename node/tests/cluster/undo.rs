@@ -155,6 +155,7 @@ async fn a_quota_reaches_every_node_and_never_refuses_replication() {
     homes[0].run("quota set shop --keys 2".split(' '));
     first.put("shop/b", "2").await;
     homes[0].run("quota set shop --keys 1".split(' '));
-    let second = homes[1].start_ready().await; second.wait_for_value("shop/b", "2").await;
+    let second = homes[1].start_ready().await;
+    second.wait_for_value("shop/b", "2").await;
     assert_eq!(second.client().quotas("shop").await.unwrap()[0].keys, 2);
 }

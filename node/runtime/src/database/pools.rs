@@ -56,7 +56,7 @@ impl Pools {
             watcher_reads: shared(8, 4),
             comparisons: shared(half, half),
             schema_checks: shared(half, half),
-            long_work: shared(threads, cores.max(2)),
+            long_work: shared(threads, threads / 2),
             row_reads: shared(16 * threads, 4 * threads),
         }
     }

@@ -179,3 +179,22 @@ async fn usage_has_the_largest_children_and_nothing_that_is_hidden() {
     node.call(&reader, "GET /kv/blog/_usage", "").await.expect(403);
     node.stop().await;
 }
+
+#[tokio::test]
+async fn a_full_disk_names_the_largest_prefix_and_what_keeps_its_history() {
+    let node = crate::harness::TestNode::with(|settings| settings.compression_enabled = false);
+    node.put("/kv/blog/a", text("a", 2_000)).await.expect(201);
+    node.put("/kv/shop/a", text("a", 10_240)).await.expect(201);
+    node.delete("/kv/shop/a").await.expect(204);
+    let free = node.running.node.database().store().disk_space().unwrap().free;
+    let reserve = format!("{}KiB", (free + free / 2) >> 10).parse().unwrap();
+    let node = node.stop().await.with(|settings| settings.disk_reserve = reserve).start();
+    until("the problem names both", async || {
+        node.running.node.problems().await.to_api().iter().any(|problem| {
+            problem.cause.contains("is shop, with 0 B of values and 10.")
+                && problem.next_step.contains("kvs retention")
+        })
+    })
+    .await;
+    node.stop().await;
+}
