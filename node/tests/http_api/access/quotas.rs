@@ -111,6 +111,7 @@ async fn a_deployment_is_taken_back_beyond_a_quota_but_not_in_an_endless_loop() 
     let deploy = async |request: Value| {
         node.call(&team, "POST /kv/shop/_deployments", request.to_string()).await
     };
+    node.as_root("PUT /kv/shop/_retention", r#"{"period":"1d"}"#).await.expect(204);
     deploy(json!({ "id": "d-1", "items": [put("shop/a")] })).await.expect(201);
     let items = json!([put("shop/b"), { "op": "delete", "key": "shop/a" }]);
     deploy(json!({ "id": "d-2", "previous": "d-1", "items": items })).await.expect(201);
@@ -122,9 +123,12 @@ async fn a_deployment_is_taken_back_beyond_a_quota_but_not_in_an_endless_loop() 
     for number in 5..=15 {
         let [id, previous, restore] =
             [number, number - 1, 1 + number % 2].map(|number| format!("d-{number}"));
-        deploy(json!({ "id": id, "previous": previous, "restore": restore }))
-            .await
-            .expect(if number < 15 { 201 } else { 409 });
+        let answer = deploy(json!({ "id": id, "previous": previous, "restore": restore })).await;
+        if number < 15 {
+            answer.expect(201);
+        } else {
+            answer.assert_kind(409, "quota-exceeded");
+        }
     }
     node.call(&team, "DELETE /kv/shop/a", "").await.expect(204);
     node.stop().await;
