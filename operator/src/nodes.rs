@@ -3,6 +3,7 @@
 
 mod api;
 mod problem;
+mod quotas;
 mod sites;
 mod transport;
 
@@ -23,6 +24,7 @@ use uuid::Uuid;
 
 use crate::lease_guard::{LeaseExpired, LeaseGuard};
 
+pub(crate) use self::api::encoded;
 pub use self::api::{AUTH_DISABLED, ApiError, NodeApi};
 
 const TIMEOUT: Duration = Duration::from_secs(3);

@@ -3,6 +3,7 @@
 mod planner;
 mod step;
 mod supporting_objects;
+mod teams;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,9 +18,11 @@ use kvs_operator_core::build::{self, ActiveTemplate, ResourceBuilder};
 use kvs_operator_core::crd::{KvsCluster, KvsClusterStatus, Mode};
 use kvs_operator_core::names::MANAGER;
 use kvs_operator_core::plan::{BlockedReason, BlockedStep, Plan};
-use kvs_operator_core::status::{self, StatusInput};
+use kvs_operator_core::status::{self, AccessReport, StatusInput};
+use kvs_operator_core::teams::unmet;
 use serde_json::json;
 use thiserror::Error;
+use tokio::time::timeout;
 
 use self::step::StepOutcome;
 pub(crate) use self::supporting_objects::MONITOR;
@@ -42,6 +45,8 @@ const REQUEUE_SITE: Duration = Duration::from_secs(10);
 const REQUEUE_HIBERNATED: Duration = Duration::from_mins(5);
 /// After an error.
 const REQUEUE_ERROR: Duration = Duration::from_secs(5);
+/// How long requests about accounts and quotas may delay the next step. A later reconciliation continues them.
+const ACCESS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Reconciliation failed, and is retried.
 #[derive(Debug, Error)]
@@ -91,10 +96,16 @@ impl<'a> Reconciler<'a> {
         };
         let (active, config_error) = self.active_template(&snapshot);
         let outcome = self.take_step(&snapshot, active.as_ref(), config_error.as_deref()).await;
+        let mut access = AccessReport::default();
+        let _unfinished =
+            timeout(ACCESS_TIMEOUT, self.apply_teams(&snapshot, &mut access.teams)).await;
+        let limit = unmet(self.cluster, &access.teams).map_or(Duration::MAX, |_| REQUEUE_ERROR);
         let (plan, problem) = (&outcome.plan, outcome.problem.as_deref());
-        let status = self.update_status(&snapshot, active.as_ref(), plan, problem).await?;
+        let mut status = self.status(&snapshot, active.as_ref(), plan, problem);
+        access.add_to(&mut status, self.cluster, snapshot.observed.now);
+        let status = self.write_status(status).await?;
         self.request_sync(&snapshot, plan, &status).await;
-        Ok(Action::requeue(self.requeue_after(&outcome, &status)))
+        Ok(Action::requeue(self.requeue_after(&outcome, &status).min(limit)))
     }
 
     /// Time until the next reconciliation, unless a watch triggers one earlier.
@@ -156,13 +167,13 @@ impl<'a> Reconciler<'a> {
         }
     }
 
-    async fn update_status(
+    fn status(
         &self,
         snapshot: &Snapshot,
         active: Option<&ActiveTemplate>,
         plan: &Plan,
         problem: Option<&str>,
-    ) -> Result<KvsClusterStatus, kube::Error> {
+    ) -> KvsClusterStatus {
         let missing_fields = self.ctx.api_support.missing();
         let input = StatusInput {
             cluster: self.cluster,
@@ -173,7 +184,7 @@ impl<'a> Reconciler<'a> {
             problem,
             missing_fields: missing_fields.as_deref(),
         };
-        self.write_status(status::status(&input)).await
+        status::status(&input)
     }
 
     /// Returns the status as the API server has it.

@@ -154,6 +154,9 @@ impl UserReconciler<'_> {
             return Ok(None);
         };
         let site = cluster_handle.cluster.spec.site.as_ref();
+        let groups = account::groups(&node).await?;
+        let mut missing_groups = self.user.spec.groups.clone();
+        missing_groups.retain(|name| groups.iter().all(|group| group.name != *name));
         let mut all_tokens = BTreeSet::new();
         if let Some(account) = &mut account {
             let member = cluster_handle.snapshot.observed.best_linked();
@@ -184,6 +187,7 @@ impl UserReconciler<'_> {
             secret: token_secret.state.clone(),
             token,
             all_tokens,
+            missing_groups,
             verification_problem,
             site: site.map(|site| site.name.clone()),
             is_owner_site: site.is_none_or(|site| site.owns(owner_site)),
@@ -261,7 +265,8 @@ impl UserReconciler<'_> {
                 }
             }
             UserStep::Record(record) => {
-                account::create_group(&snapshot.node, record.group(self.user, id)).await?;
+                account::create_group(&snapshot.node, record.group(self.user, id), Vec::new())
+                    .await?;
             }
             UserStep::Unrecord(record) => {
                 account::delete_group(&snapshot.node, &record.group(self.user, id)).await?;

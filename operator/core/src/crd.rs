@@ -12,6 +12,7 @@ mod service;
 mod site;
 mod state;
 mod storage;
+mod teams;
 mod user;
 
 #[cfg(test)]
@@ -47,6 +48,7 @@ pub use self::state::{
     KvsClusterStatus, MemberState, MemberStatus, MemberWithoutPod, Operation, PlannedStep,
 };
 pub use self::storage::{Bootstrap, FromBackup, Retain, Storage};
+pub use self::teams::{Declared, DeclaredKind, Group, Quota};
 pub use self::user::{KvsUser, KvsUserSpec, KvsUserStatus, ServiceAccountName, UserToken};
 
 /// API group of all custom resources.
@@ -252,6 +254,24 @@ pub struct KvsClusterSpec {
     /// it restarts the pods one by one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hub: Option<Hub>,
+
+    /// Groups of users. An existing group of the same name is taken over. A group that is removed from this list loses
+    /// its scopes and members. Other groups are not changed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 256), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
+    pub groups: Vec<Group>,
+
+    /// Quotas of prefixes. An existing quota of the same prefix is taken over. A quota that is removed from this list is
+    /// deleted. Other quotas are not changed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 256), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["prefix"]))]
+    pub quotas: Vec<Quota>,
+
+    /// In a store with several sites: the site that writes `groups` and `quotas` (default: the site without
+    /// `spec.site.join`). The others only compare theirs with the store. Give all sites the same value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 32), extend("x-kubernetes-validations" = rules(&[site::SITE_NAME])))]
+    pub owner_site: Option<String>,
 
     /// TLS for clients.
     #[serde(default)]

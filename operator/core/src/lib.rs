@@ -3,7 +3,7 @@
 //! [`crd`] defines the custom resources. [`desired`] and [`observed`] hold desired and observed state;
 //! [`plan`](fn@plan::plan) derives the one next step from the two, [`notice`] what was skipped or set aside, and
 //! [`status`] the status of the resource.
-//! [`build`] renders Kubernetes objects, and [`forecast`] runs the plan ahead of time.
+//! [`build`] renders Kubernetes objects, and [`forecast`] runs the plan ahead of time. [`teams`] decides about groups and quotas.
 //! [`backup`], [`schedule`], [`user`] and [`config_map`] decide for the
 //! other custom resources. `kvs-operator` reads the cluster and carries the steps out.
 
@@ -29,6 +29,7 @@ pub mod backup;
 pub mod config_map;
 pub mod ready;
 pub mod schedule;
+pub mod teams;
 pub mod user;
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! The status of a `KvsCluster`.
 
+mod access;
 mod conditions;
 mod links;
 mod problems;
@@ -23,6 +24,7 @@ use crate::observed::{ObservedMember, ObservedState, Ordinal};
 use crate::plan::{BlockedReason, BlockedStep, Plan, failures};
 use crate::{forecast, quantity};
 
+pub use self::access::AccessReport;
 pub use self::conditions::{is_out_of_sync, recorded_store, unobserved, warnings};
 pub use self::links::is_unlinked;
 pub use self::problems::keep_measurements;
@@ -73,6 +75,7 @@ pub fn status(input: &StatusInput<'_>) -> KvsClusterStatus {
         members_without_pod: members_without_pod(observed),
         other_sites: links::other_sites(observed, &before),
         links: links::links(observed).to_vec(),
+        declared: before.declared,
     }
 }
 

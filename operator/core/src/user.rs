@@ -51,6 +51,8 @@ pub struct ObservedUser {
     pub token: Option<Token>,
     /// The ids of all valid tokens of the user. They are listed only while the `KvsUser` is being deleted.
     pub all_tokens: BTreeSet<Uuid>,
+    /// The groups of the spec that do not exist.
+    pub missing_groups: Vec<String>,
     /// For a ServiceAccount: why the cluster cannot verify its tokens.
     pub verification_problem: Option<String>,
     /// The name of this site, if the cluster is one.
@@ -294,7 +296,7 @@ fn update_account(
     } else {
         differs && observed.manager.is_none() && account.has(&Record::Released)
     };
-    if may_restore && !account.has_permissions() {
+    if may_restore && !account.has_permissions() && observed.missing_groups.is_empty() {
         return UserDecision::Run(UserStep::SetPermissions(scopes, user.spec.groups.clone()));
     }
     if !decides && differs {
@@ -316,8 +318,12 @@ fn update_account(
     if needs_token {
         return UserDecision::Run(UserStep::IssueToken);
     }
-    if let Some(group) = wanted.difference(&has).next() {
+    if let Some(group) = wanted.difference(&has).find(|it| !observed.missing_groups.contains(it)) {
         return UserDecision::Run(UserStep::JoinGroup((*group).clone()));
+    }
+    if let Some(group) = observed.missing_groups.first() {
+        let message = format!("there is no group {group}; add it to spec.groups of the KvsCluster");
+        return UserDecision::Report(ReadyCondition::not_ready("Refused", message));
     }
     UserDecision::Report(ready_condition(user, observed, account))
 }

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use http::Method;
 use kvs_client::full::{DutyOrder, DutyRequest};
-use kvs_client::{ErrorCode, Problem, RelayAnswer, RelayRequest};
+use kvs_client::{ErrorCode, Page, Problem, RelayAnswer, RelayRequest};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -35,6 +36,16 @@ fn detail(problem: &Problem) -> &str {
 }
 
 impl ApiError {
+    pub fn is_auth_disabled(&self) -> bool {
+        self.problem().is_some_and(|problem| problem.kind == AUTH_DISABLED)
+    }
+
+    /// Whether the node is too old to offer this path to the operator.
+    pub fn is_not_relayed(&self) -> bool {
+        let Self::Node(NodeError::Rejected(reply)) = self else { return false };
+        serde_json::from_str::<Value>(reply).is_ok_and(|error| error["code"] == "not-relayed")
+    }
+
     /// `None` if the node did not respond.
     pub fn problem(&self) -> Option<&Problem> {
         match self {
@@ -74,6 +85,18 @@ impl NodeApi<'_> {
             Err(ApiError::Problem(problem)) if is_not_found(&problem) => Ok(None),
             Err(error) => Err(error),
         }
+    }
+
+    /// The items of all pages.
+    pub async fn list<T: DeserializeOwned>(&self, first: &str) -> Result<Vec<T>, ApiError> {
+        let separator = if first.contains('?') { '&' } else { '?' };
+        let (mut items, mut next) = (Vec::new(), Some(first.to_owned()));
+        while let Some(path) = next.take() {
+            let Some(page) = self.get::<Page<T>>(&path).await? else { break };
+            items.extend(page.items);
+            next = page.next.map(|cursor| format!("{first}{separator}after={}", encoded(&cursor)));
+        }
+        Ok(items)
     }
 
     /// Returns the created resource.
@@ -120,7 +143,7 @@ impl NodeApi<'_> {
         }
     }
 
-    async fn call(
+    pub(super) async fn call(
         &self,
         method: Method,
         path: &str,
@@ -138,6 +161,13 @@ impl NodeApi<'_> {
         }
         Err(ApiError::Problem(serde_json::from_value(body)?))
     }
+}
+
+/// Names can have spaces, slashes and question marks.
+pub(crate) fn encoded(text: &str) -> PercentEncode<'_> {
+    const RESERVED: &AsciiSet =
+        &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b':');
+    utf8_percent_encode(text, RESERVED)
 }
 
 /// Whether the resource does not exist, as opposed to authentication being disabled.

@@ -1,21 +1,25 @@
-//! Requests about users and tokens.
+//! Requests about users, groups and tokens.
 
 use std::collections::BTreeSet;
 
-use kvs_client::{CreatedToken, Group, NewAccount, NewToken, Page, Token, User, UserPatch};
+use kvs_client::{
+    CreatedToken, Group, GroupMember, GroupPatch, NewAccount, NewToken, Token, User, UserPatch,
+};
 use kvs_operator_core::user;
 use kvs_types::UnixMillis;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
 use uuid::Uuid;
 
-use crate::nodes::{ApiError, NodeApi};
-use crate::observe::ClusterHandle;
+use crate::nodes::{ApiError, NodeApi, encoded};
+use crate::observe::{ClusterHandle, Snapshot};
 
-/// The serving nodes with their current time.
-fn serving(cluster_handle: &ClusterHandle) -> impl Iterator<Item = (NodeApi<'_>, UnixMillis)> {
-    let members = cluster_handle.snapshot.observed.members.iter().rev();
-    let serving = members.filter(|(_, member)| member.is_serving());
-    serving.filter_map(|(ordinal, member)| Some((cluster_handle.api(*ordinal)?, member.now)))
+/// The serving nodes with their current time. Those with a problem, such as a full disk, come last.
+pub(crate) fn serving(snapshot: &Snapshot) -> impl Iterator<Item = (NodeApi<'_>, UnixMillis)> {
+    let members = snapshot.observed.members.iter().rev();
+    let mut serving: Vec<_> = members.filter(|(_, member)| member.is_serving()).collect();
+    serving.sort_by_key(|(at, _)| snapshot.observed.node_problems.contains_key(at));
+    serving.into_iter().filter_map(|(at, member)| {
+        Some((snapshot.nodes.as_ref()?.api(*snapshot.addresses.get(at)?, member.node), member.now))
+    })
 }
 
 type Found<'a> = (NodeApi<'a>, UnixMillis, Option<user::Account>);
@@ -27,7 +31,7 @@ pub(crate) async fn find<'r>(
     name: &str,
 ) -> Result<Option<Found<'r>>, ApiError> {
     let mut first = None;
-    for (node, now) in serving(cluster_handle) {
+    for (node, now) in serving(&cluster_handle.snapshot) {
         if let Some(found) = get(&node, name).await? {
             return Ok(Some((node, now, Some(found))));
         }
@@ -46,7 +50,7 @@ pub(crate) async fn token(
     cluster_handle: &ClusterHandle,
     id: Uuid,
 ) -> Result<Option<user::Token>, ApiError> {
-    for (node, _) in serving(cluster_handle) {
+    for (node, _) in serving(&cluster_handle.snapshot) {
         let found: Option<Token> = node.get(&path("tokens", &id.to_string())).await?;
         if let Some(Token { user_id, issued, expires, .. }) = found {
             let (issued, expires) = (UnixMillis(issued), UnixMillis(expires));
@@ -58,14 +62,8 @@ pub(crate) async fn token(
 
 /// The ids of the valid tokens of a user.
 pub(super) async fn all_tokens(node: &NodeApi<'_>, name: &str) -> Result<BTreeSet<Uuid>, ApiError> {
-    let first = format!("/api/tokens?user={}", encoded(name));
-    let (mut ids, mut next) = (BTreeSet::new(), Some(first.clone()));
-    while let Some(path) = next.take() {
-        let Some(page) = node.get::<Page<Token>>(&path).await? else { break };
-        ids.extend(page.items.iter().map(|token| token.id));
-        next = page.next.map(|cursor| format!("{first}&after={}", encoded(&cursor)));
-    }
-    Ok(ids)
+    let tokens: Vec<Token> = node.list(&format!("/api/tokens?user={}", encoded(name))).await?;
+    Ok(tokens.iter().map(|token| token.id).collect())
 }
 
 /// Revokes tokens at one node. The others are told too, in case they are cut off from it, but a fault of theirs stops nothing.
@@ -75,7 +73,7 @@ pub(super) async fn revoke_everywhere(
     ids: &BTreeSet<Uuid>,
 ) -> Result<(), ApiError> {
     revoke_all(first, ids).await?;
-    for (node, _) in serving(cluster_handle) {
+    for (node, _) in serving(&cluster_handle.snapshot) {
         if node.id() != first.id()
             && let Err(error) = revoke_all(&node, ids).await
         {
@@ -105,9 +103,33 @@ pub(super) async fn has_group(node: &NodeApi<'_>, name: &str) -> Result<bool, Ap
     Ok(node.get::<Group>(&path("groups", name)).await?.is_some())
 }
 
-pub(super) async fn create_group(node: &NodeApi<'_>, name: String) -> Result<(), ApiError> {
-    let wanted = NewAccount { name, scopes: Vec::new() };
-    node.post::<Group>("/api/groups", Some(&wanted)).await.map(drop)
+pub(crate) async fn groups(node: &NodeApi<'_>) -> Result<Vec<Group>, ApiError> {
+    node.list("/api/groups?limit=1000").await
+}
+
+pub(crate) async fn create_group(
+    node: &NodeApi<'_>,
+    name: String,
+    scopes: Vec<String>,
+) -> Result<(), ApiError> {
+    node.post::<Group>("/api/groups", Some(&NewAccount { name, scopes })).await.map(drop)
+}
+
+pub(crate) async fn set_group_scopes(
+    node: &NodeApi<'_>,
+    name: &str,
+    scopes: Vec<String>,
+) -> Result<(), ApiError> {
+    node.patch(&path("groups", name), &GroupPatch { scopes: Some(scopes) }).await
+}
+
+/// Removes the scopes and the members of a group.
+pub(crate) async fn empty_group(node: &NodeApi<'_>, name: &str) -> Result<(), ApiError> {
+    set_group_scopes(node, name, Vec::new()).await?;
+    for member in node.list::<GroupMember>(&format!("{}/members", path("groups", name))).await? {
+        leave(node, &member.name, name).await?;
+    }
+    Ok(())
 }
 
 pub(super) async fn delete_group(node: &NodeApi<'_>, name: &str) -> Result<(), ApiError> {
@@ -149,13 +171,6 @@ pub(crate) async fn revoke(node: &NodeApi<'_>, id: Uuid) -> Result<(), ApiError>
 
 fn path(of: &str, name: &str) -> String {
     format!("/api/{of}/{}", encoded(name))
-}
-
-/// Names can have spaces, slashes and question marks.
-fn encoded(text: &str) -> PercentEncode<'_> {
-    const RESERVED: &AsciiSet =
-        &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b':');
-    utf8_percent_encode(text, RESERVED)
 }
 
 fn account(user: User) -> user::Account {

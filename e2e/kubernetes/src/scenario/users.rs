@@ -1,5 +1,7 @@
 //! `KvsUser`: tokens with limited permissions that are renewed, and pods as users.
 
+mod teams;
+
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Secret;
@@ -110,8 +112,9 @@ impl Guarded {
 
 pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let cluster = Cluster::new(testbed, namespace, "db");
-    cluster.make(json!({ "config": { "auth_enabled": true } })).await?;
+    teams::create(&cluster).await?;
     let guarded = Guarded::new(cluster).await?;
+    teams::follow_the_manifest(&guarded).await?;
     let cluster = &guarded.cluster;
     examples::apply_beside(testbed, namespace, USER).await?;
     let (first, took) = guarded.token(SECRET, SOON, "").await?;
@@ -170,7 +173,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     })
     .await?;
     Ok(format!(
-        "a token in {took:.1?}, only for its prefix; another one {secret:.0?} after its Secret was deleted, \
+        "groups and quotas as declared; a token in {took:.1?}, only for its prefix; another one {secret:.0?} after its Secret was deleted, \
          and {user:.0?} after a user was; users and Secrets of others unchanged; revoked with its KvsUser"
     ))
 }

@@ -1,4 +1,4 @@
-//! Status of a `KvsCluster`. It informs users; the operator can rebuild all of it.
+//! Status of a `KvsCluster`. It informs users; the operator can rebuild all of it, except for unfinished removals in `declared`.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use schemars::JsonSchema;
@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::kubernetes::merge_by_type;
 use super::site::{Link, OtherSite};
+use super::teams::Declared;
 
 /// Observed state and current operation. It has no values that change continuously: those are metrics.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -78,6 +79,11 @@ pub struct KvsClusterStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub links: Vec<Link>,
+
+    /// The groups and quotas that the operator removes once they are no longer in the spec.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
+    pub declared: Vec<Declared>,
 
     /// Operation in progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]

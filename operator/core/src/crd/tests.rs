@@ -39,6 +39,20 @@ fn check_change(from: Value, to: Value, says: Option<&str>) {
 }
 
 #[test]
+fn groups_and_quotas_are_validated() {
+    for name in ["admin", "kvs-operator:released:1"] {
+        check(json!({ "groups": [{ "name": name }] }), "choose another name");
+    }
+    for prefix in ["shop/", "/shop", "shop/*"] {
+        check(json!({ "quotas": [{ "prefix": prefix, "maxKeys": 1 }] }), "write a prefix");
+    }
+    check(json!({ "quotas": [{ "prefix": "shop" }] }), "maxBytes, maxKeys or both");
+    check(json!({ "ownerSite": "Fra" }), "the name of a site");
+    let quotas = json!([{ "prefix": "/", "maxBytes": "1Gi" }, { "prefix": "a/b", "maxKeys": 0 }]);
+    check_change(json!({}), json!({ "groups": [{ "name": "admins" }], "quotas": quotas }), None);
+}
+
+#[test]
 fn zero_replicas_are_rejected() {
     check(json!({ "replicas": 0 }), "set spec.mode to Hibernated");
 }
@@ -268,7 +282,7 @@ fn every_rule_has_a_test() {
     // patterns.
     let mut schema = schema();
     schema["properties"]["spec"]["properties"]["config"].take();
-    assert_eq!(schema.to_string().matches("\"rule\":").count(), 114);
+    assert_eq!(schema.to_string().matches("\"rule\":").count(), 121);
 }
 
 #[test]

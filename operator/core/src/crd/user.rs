@@ -97,7 +97,7 @@ pub struct KvsUserSpec {
     )]
     pub scopes: Vec<String>,
 
-    /// Groups of the user, which must exist. Removes the user from all other groups.
+    /// Groups of the user, such as those in `spec.groups` of the cluster. Removes the user from all other groups.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(
         length(max = 64),

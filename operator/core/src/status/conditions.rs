@@ -124,7 +124,7 @@ pub fn is_out_of_sync(status: &KvsClusterStatus) -> bool {
 }
 
 /// Keeps the transition time while the status stays the same.
-fn with_time(
+pub(super) fn with_time(
     one: ConditionDraft,
     cluster: &KvsCluster,
     before: &KvsClusterStatus,

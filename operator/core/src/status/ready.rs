@@ -10,7 +10,7 @@ use crate::crd::{MemberStatus, Mode};
 use crate::notice::Notice;
 use crate::plan::{BlockedReason, BlockedStep, OperationKind};
 
-const KIND: &str = "Ready";
+pub(super) const KIND: &str = "Ready";
 
 pub(super) fn condition(
     input: &StatusInput<'_>,

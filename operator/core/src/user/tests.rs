@@ -57,6 +57,7 @@ fn observed(account: Option<Account>) -> ObservedUser {
         secret: SecretState::Absent,
         token: None,
         all_tokens: BTreeSet::new(),
+        missing_groups: Vec::new(),
         verification_problem: None,
         site: None,
         is_owner_site: true,
@@ -263,6 +264,13 @@ fn permissions_are_removed_before_others_are_added() {
             "add it to group staff",
         ]
     );
+}
+
+#[test]
+fn a_missing_group_is_awaited_without_a_request_that_would_be_refused() {
+    let is = ObservedUser { missing_groups: vec!["new".into()], ..observed(Some(marked(ID, 1))) };
+    assert_eq!(step(&user(IS, json!({ "groups": ["new", "old"] })), &is), "add it to group old");
+    assert_eq!(step(&user(IS, json!({ "groups": ["new"] })), &is), "Refused");
 }
 
 #[test]

@@ -88,3 +88,20 @@ fn the_message_says_why_a_canary_does_not_start() {
     let ready = all.iter().find(|one| one.type_ == "Ready").unwrap();
     assert_eq!(ready.message, "pod 2: Unschedulable");
 }
+
+#[test]
+fn a_cluster_is_ready_only_with_its_groups() {
+    let (mut cluster, mut access) = (cluster(), AccessReport::default());
+    cluster.spec.groups = serde_json::from_value(json!([{ "name": "shop" }])).unwrap();
+    let with = |cluster: &KvsCluster, access: &AccessReport, now| {
+        let mut status = status(&input(cluster, &serving(), &Plan::default()));
+        access.add_to(&mut status, cluster, UnixMillis(now));
+        status
+    };
+    let waiting = with(&cluster, &access, 0);
+    assert_eq!(condition(&waiting, "Ready"), ("False".into(), "TeamsPending".into()));
+    cluster.status = Some(waiting.clone());
+    assert_eq!(with(&cluster, &access, 60_000), waiting);
+    access.teams.insert(waiting.declared[0].clone(), Ok(()));
+    assert_eq!(condition(&with(&cluster, &access, 0), "Ready").0, "True");
+}
