@@ -20,6 +20,6 @@ spec:
       name: kvs-0190b6f24c1e-20261123T030000000Z   # status.backup of its KvsBackup
       endpoint: https://s3.example.org
       region: eu-central-1
-      secretName: backup-key   # with id and secret for S3, and age-key if the backup is encrypted
+      secretName: backup-key   # with id and secret for S3 unless a role is used, and age-key if the backup is encrypted
   storage:
     size: 10Gi

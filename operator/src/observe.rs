@@ -55,6 +55,8 @@ pub struct Snapshot {
     pub claims: Vec<ObjectMeta>,
     /// Why pods would not start with the Secret in `spec.hub`.
     pub invitation_problem: Option<String>,
+    /// Why pods must not get the claim in `spec.storage.backupClaim`.
+    pub backup_claim_problem: Option<String>,
 }
 
 /// Observes a cluster without caches. Nodes that do not answer are left out.
@@ -75,6 +77,7 @@ pub async fn snapshot(ctx: &Context, builder: &ResourceBuilder<'_>) -> Result<Sn
         Some(hub) if observed.copied_edge.is_none() => invitation::problem(&secrets, hub).await?,
         _ => None,
     };
+    let backup_claim_problem = missing::backup_claim(&ctx.client, builder).await?;
     missing::report(&ctx.client, builder, &mut observed, &pods).await?;
     events::find_reasons(&ctx.client, builder, &mut observed, &pods).await;
     let addresses: BTreeMap<Ordinal, IpAddr> = pods
@@ -101,6 +104,7 @@ pub async fn snapshot(ctx: &Context, builder: &ResourceBuilder<'_>) -> Result<Sn
         identity_secret,
         claims,
         invitation_problem,
+        backup_claim_problem,
     })
 }
 

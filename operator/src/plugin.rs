@@ -3,6 +3,7 @@
 mod annotate;
 mod backup;
 mod connection;
+mod download;
 mod dry_run;
 mod gather;
 mod invite;
@@ -10,6 +11,7 @@ mod logs;
 mod metrics;
 mod plan;
 mod status;
+mod tunnel;
 mod ui;
 
 use std::io::{self, Write};
@@ -32,6 +34,8 @@ pub enum PluginError {
     Kubeconfig(#[from] KubeconfigError),
     #[error("{}", describe_error(.0))]
     Api(#[from] kube::Error),
+    #[error(transparent)]
+    Node(#[from] kvs_client::ClientError),
     #[error("{path}: {source}", path = .path.display())]
     File { path: PathBuf, source: io::Error },
     #[error("cannot print: {0}")]
@@ -117,6 +121,8 @@ enum PluginCommand {
         #[arg(long, default_value_t = 3600)]
         timeout: u64,
     },
+    /// Copies a backup to a file, which has all keys and accounts
+    Download(download::Download),
     /// Prints what another site needs to join the store, including its secret
     Invite(invite::Invite),
     /// Rolls a change out to all pods after its canaries
@@ -178,6 +184,7 @@ impl Command {
             PluginCommand::Backup { name, timeout } => {
                 backup::backup(&connection, name, Duration::from_secs(timeout), out).await
             }
+            PluginCommand::Download(download) => download.run(&connection, out).await,
             PluginCommand::Invite(invite) => invite.run(&connection, out).await,
             PluginCommand::Promote { name } => annotate::promote(&connection, &name, out).await,
             PluginCommand::Adopt { name } => annotate::adopt(&connection, &name, out).await,

@@ -4,6 +4,7 @@
 //! crash in between, the operator looks for a backup that the node started since, and does not ask again.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use jiff::Timestamp;
 use jiff::civil::DateTime;
@@ -17,8 +18,13 @@ use crate::names::Names;
 use crate::observed::{ObservedMember, Ordinal};
 use crate::status::time;
 
+pub mod volume;
+
 #[cfg(test)]
 mod tests;
+
+/// After this time, the status of a running backup points to the log of its node.
+const SLOW: Duration = Duration::from_secs(30);
 
 /// The cluster to back up.
 #[derive(Clone, Debug)]
@@ -174,7 +180,7 @@ pub fn polled(
     let is = |name: &str| status.backup.as_deref() == Some(name);
     let status = KvsBackupStatus { target: Some(node.target.clone()), ..status.clone() };
     if node.running.as_deref().is_some_and(is) {
-        return Some(KvsBackupStatus { message: None, ..status });
+        return Some(KvsBackupStatus { message: slow_upload(&status, at), ..status });
     }
     if let Some(made) = node.last.as_ref().filter(|made| is(&made.name)) {
         return Some(succeeded(&status, made, at));
@@ -183,6 +189,16 @@ pub fn polled(
         Some((name, why)) if is(name) => Some(failed(&status, why.clone(), at)),
         _ => None,
     }
+}
+
+/// A node only logs the errors that it retries.
+fn slow_upload(status: &KvsBackupStatus, now: UnixMillis) -> Option<String> {
+    let is_slow = now >= time_in_name(status.backup.as_ref()?)?.after(SLOW);
+    let pod = status.member.as_ref()?;
+    (is_slow && status.target.as_ref()?.starts_with("s3://")).then(|| format!(
+        "it has run for more than {SLOW:?}: if S3 or the source of its credentials fails, the node retries for up to an \
+         hour, and `kubectl logs {pod}` shows the errors"
+    ))
 }
 
 /// The status from the list of all backups, once the node no longer knows the backup.

@@ -37,7 +37,7 @@ pub struct DesiredState {
     pub names: Names,
     /// Whether `spec.site` is set.
     pub is_site: bool,
-    /// Whether `spec.config.join_only` forbids an empty store.
+    /// Whether `spec.config.join_only` forbids an empty store, and the start of a restore.
     pub join_only: bool,
     pub replicas: u32,
     pub mode: Mode,

@@ -44,6 +44,8 @@ pub const CLUSTER_FILE: &str = "cluster.kvs";
 pub const CONTAINER: &str = "kvs";
 /// Where the node's container mounts the Secret of `spec.tls`.
 pub const TLS_DIRECTORY: &str = "/etc/kvs/tls";
+/// Where containers mount a claim with backups.
+pub const BACKUP_DIRECTORY: &str = "/backups";
 pub const CLIENT_PORT: u16 = 8080;
 /// For nodes and the operator.
 pub const PEER_PORT: u16 = 9080;

@@ -1,7 +1,9 @@
 //! Missing objects that the spec refers to. The kubelet reports them in events only.
 
-use k8s_openapi::api::core::v1::{Pod, Secret};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret};
+use kube::api::ListParams;
 use kube::{Api, Client, Error, ResourceExt as _};
+use kvs_operator_core::backup::volume;
 use kvs_operator_core::build::ResourceBuilder;
 use kvs_operator_core::observed::{ObservedPod, ObservedState, Readiness};
 
@@ -29,6 +31,20 @@ pub(super) async fn report(
         }
     }
     Ok(())
+}
+
+/// Why pods must not get the claim for backups.
+pub(super) async fn backup_claim(
+    client: &Client,
+    builder: &ResourceBuilder<'_>,
+) -> Result<Option<String>, Error> {
+    let spec = &builder.cluster.spec;
+    let Some(name) = &spec.storage.backup_claim else { return Ok(None) };
+    let claims = Api::<PersistentVolumeClaim>::namespaced(client.clone(), &builder.names.namespace);
+    // The operator may list claims, but not get them.
+    let found =
+        claims.list(&ListParams::default().fields(&format!("metadata.name={name}"))).await?;
+    Ok(volume::problem(name, found.items.first(), spec.replicas))
 }
 
 #[derive(Debug, thiserror::Error)]

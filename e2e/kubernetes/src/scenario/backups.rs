@@ -1,5 +1,7 @@
 //! `KvsBackup` and `KvsBackupSchedule`: each backup is created once, even if the operator is killed.
 
+mod without_s3;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -46,9 +48,10 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     })?;
     as_in_manual(&cluster).await?;
     let minutes = scheduled(&cluster).await?;
+    let without_s3 = without_s3::run(&cluster, &first.backup.unwrap_or_default()).await?;
     Ok(format!(
         "one in {took:.1?}; {KILLS} created as the operator was stopped, the first time {}: {kills}; {} backups, each with one \
-         KvsBackup; every minute: two made and the first KvsBackup deleted within {minutes:.0?}",
+         KvsBackup; every minute: two made and the first KvsBackup deleted within {minutes:.0?}; {without_s3}",
         cluster.testbed.describe_kill(),
         made.len(),
     ))

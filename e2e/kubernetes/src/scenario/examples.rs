@@ -31,6 +31,21 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
         "mapped-account",
     ),
     ("config-map", include_str!("../../../../examples/kubernetes/config-map.yaml"), "config-map"),
+    (
+        "backup-volume",
+        include_str!("../../../../examples/kubernetes/backup-volume.yaml"),
+        "backups",
+    ),
+    (
+        "from-backup-volume",
+        include_str!("../../../../examples/kubernetes/from-backup-volume.yaml"),
+        "backups",
+    ),
+    (
+        "backup-upload",
+        include_str!("../../../../examples/kubernetes/backup-upload.yaml"),
+        "backups (only its claim)",
+    ),
     ("backup", include_str!("../../../../examples/kubernetes/backup.yaml"), "backups"),
     (
         "backup-schedule",

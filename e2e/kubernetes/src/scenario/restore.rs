@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret, ServiceAccount};
 use kube::ResourceExt as _;
 use kube::api::{DeleteParams, Patch, PatchParams};
 use kvs_testing::age;
@@ -40,6 +40,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     put_later(&agent, namespace).await?;
     lose(&old).await?;
     let named = absent_is_named(testbed, namespace, &bucket).await?;
+    without_secret(&Cluster::new(testbed, namespace, "keyless"), spec(&bucket, &name)?).await?;
     // A sidecar of the restore pod never ends by itself.
     let meshed =
         if injected::join_mesh(testbed, namespace).await? { "in a service mesh " } else { "" };
@@ -56,7 +57,8 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     expect(skipped.is_none(), || format!("after the restore: {skipped:?}"))?;
     let again = made_again(&new, &agent, spec).await?;
     Ok(format!(
-        "{} writes in an encrypted backup of {size} bytes in S3; all disks deleted; a wrong key corrected; with the operator {} meanwhile, \
+        "{} writes in an encrypted backup of {size} bytes in S3; all disks deleted; restored without secretName; \
+         a wrong key corrected; with the operator {} meanwhile, \
          {meshed}three nodes converged {restored:.0?} later, {} keys on every node and nothing later; a missing \
          backup reported after {named:.0?}; recreated on its disks, with later writes, in \
          {again:.0?}",
@@ -67,7 +69,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
 }
 
 /// Creates a backup; returns its name and size.
-async fn back_up(cluster: &Cluster) -> Result<(String, i64), Failure> {
+pub(super) async fn back_up(cluster: &Cluster) -> Result<(String, i64), Failure> {
     let object = json!({
         "apiVersion": "kvs.kalzu.dev/v1alpha1", "kind": "KvsBackup",
         "metadata": { "name": "last" }, "spec": { "cluster": cluster.name },
@@ -77,6 +79,24 @@ async fn back_up(cluster: &Cluster) -> Result<(String, i64), Failure> {
     let name = status.backup.clone().ok_or_else(|| Failure::new(format!("{status:?}")))?;
     expect(status.encrypted == Some(true), || format!("{status:?}"))?;
     Ok((name, status.size.unwrap_or_default()))
+}
+
+/// Restores without `secretName`. There is no STS here, so `spec.env` stands in for what a role adds to a pod.
+async fn without_secret(cluster: &Cluster, mut spec: Value) -> Result<(), Failure> {
+    let of_secret = |name: &str, key: &str| json!({ "name": name, "valueFrom": { "secretKeyRef": { "name": "backup-key", "key": key } } });
+    spec["bootstrap"]["fromBackup"]["secretName"] = Value::Null;
+    spec["replicas"] = json!(1);
+    spec["inheritedMetadata"] = json!({ "annotations": { "example.org/role": "backups" } });
+    spec["env"] = json!([
+        of_secret("AWS_ACCESS_KEY_ID", "id"),
+        of_secret("AWS_SECRET_ACCESS_KEY", "secret"),
+        { "name": "KVS_BACKUP_KEY", "value": age::PRIVATE_KEY },
+    ]);
+    cluster.make(spec).await?;
+    cluster.wait_until_settled(1, WITHIN).await?;
+    let account = cluster.of::<ServiceAccount>().get(&cluster.name).await?;
+    expect(account.annotations().contains_key("example.org/role"), || format!("{account:?}"))?;
+    lose(cluster).await
 }
 
 /// A wrong key is reported without its text, and no empty cluster is created.
@@ -110,7 +130,7 @@ async fn expect_no_later(agent: &Agent, namespace: &str) -> Result<(), Failure> 
 }
 
 /// Deletes the cluster and all its disks, but not its cluster file.
-async fn lose(cluster: &Cluster) -> Result<(), Failure> {
+pub(super) async fn lose(cluster: &Cluster) -> Result<(), Failure> {
     cluster.delete().await?;
     for claim in cluster.claims().await? {
         let claims = cluster.of::<PersistentVolumeClaim>();

@@ -185,3 +185,14 @@ fn backup_name_contains_the_snapshot_time() {
         assert_eq!(time_in_name(text), None, "{text}");
     }
 }
+
+#[test]
+fn a_slow_backup_to_s3_names_the_log_with_its_errors() {
+    let message = |target: &str, after: u64| {
+        let (target, name) = (target.to_owned(), Some(NAME.to_owned()));
+        let node = NodeBackups { target, running: name, ..NodeBackups::default() };
+        polled(&running(), &node, UnixMillis(REQUESTED.0 + after)).unwrap().message
+    };
+    assert_eq!((message("s3://b", 5_000), message("/backups/db", 60_000)), (None, None));
+    assert!(message("s3://b", 60_000).unwrap().contains("`kubectl logs db-2`"));
+}

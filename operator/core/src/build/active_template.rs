@@ -117,6 +117,9 @@ impl ResourceBuilder<'_> {
         if let Value::Object(fields) = &mut spec {
             fields.retain(|name, _| !NOT_IN_PODS.contains(&name.as_str()));
         }
+        if let Some(claim) = &self.cluster.spec.storage.backup_claim {
+            spec["storage"] = json!({ "backupClaim": claim });
+        }
         if let Some(site) = &self.cluster.spec.site {
             spec["site"] = json!({ "name": site.name, "join": site.join });
         }

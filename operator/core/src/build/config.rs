@@ -14,7 +14,7 @@ use thiserror::Error;
 
 use super::{ResourceBuilder, hash};
 use crate::crd::{NodeConfig, TlsMode};
-use crate::names::{CLIENT_PORT, CLUSTER_FILE, HOME, Names, PEER_PORT};
+use crate::names::{BACKUP_DIRECTORY, CLIENT_PORT, CLUSTER_FILE, HOME, Names, PEER_PORT};
 use crate::observed::{Ordinal, StoreState};
 
 /// Seconds that a node needs at most to close its store.
@@ -88,6 +88,11 @@ impl ResourceBuilder<'_> {
             return Err(InvalidConfig::Managed(name.clone()));
         }
         let mut settings = pod_defaults();
+        if self.cluster.spec.storage.backup_claim.is_some() {
+            // Clusters that share a claim must not list, serve or delete each other's backups.
+            let folder = format!("{BACKUP_DIRECTORY}/{}", self.names.cluster);
+            settings.insert("backup_target".into(), json!(folder));
+        }
         settings.extend(asked.clone());
         settings.extend(self.managed_settings(peers));
         read(&file(&settings))?;

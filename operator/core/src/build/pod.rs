@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::config::site_file;
 use super::{Config, ResourceBuilder, dedup_by, merge, to_json};
 use crate::crd::TlsMode;
-use crate::names::{CLIENT_PORT, CONTAINER, LINK_PORT, PEER_PORT, TLS_DIRECTORY};
+use crate::names::{BACKUP_DIRECTORY, CLIENT_PORT, CONTAINER, LINK_PORT, PEER_PORT, TLS_DIRECTORY};
 
 /// Readable for owner and group; `fsGroup` sets the group.
 const SECRET_MODE: i32 = 0o440;
@@ -18,6 +18,10 @@ pub(super) fn mount(name: &str, path: &str) -> Value {
 
 pub(super) fn secret(name: &str, secret: &str) -> Value {
     json!({ "name": name, "secret": { "secretName": secret, "defaultMode": SECRET_MODE } })
+}
+
+pub(super) fn claimed(name: &str, claim: &str) -> Value {
+    json!({ "name": name, "persistentVolumeClaim": { "claimName": claim } })
 }
 
 impl ResourceBuilder<'_> {
@@ -189,6 +193,9 @@ impl ResourceBuilder<'_> {
         }
         mounts.extend(self.ca_bundle().map(|(_, mount, _)| mount));
         mounts.extend(self.invitation().map(|(_, mount, _)| mount));
+        if self.cluster.spec.storage.backup_claim.is_some() {
+            mounts.push(json!({ "name": "backups", "mountPath": BACKUP_DIRECTORY }));
+        }
         mounts
     }
 
@@ -204,6 +211,8 @@ impl ResourceBuilder<'_> {
         }
         volumes.extend(self.ca_bundle().map(|(_, _, volume)| volume));
         volumes.extend(self.invitation().map(|(_, _, volume)| volume));
+        let backups = self.cluster.spec.storage.backup_claim.as_ref();
+        volumes.extend(backups.map(|claim| claimed("backups", claim)));
         volumes
     }
 

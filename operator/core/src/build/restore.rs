@@ -4,10 +4,10 @@
 
 use serde_json::{Value, json};
 
-use super::pod::{mount, secret};
+use super::pod::{claimed, mount, secret};
 use super::{ResourceBuilder, claim, dedup_by, merge, to_json};
 use crate::crd::FromBackup;
-use crate::names::{CLUSTER_FILE, RESTORE};
+use crate::names::{BACKUP_DIRECTORY, CLUSTER_FILE, RESTORE};
 use crate::observed::RestoreState;
 
 impl ResourceBuilder<'_> {
@@ -26,7 +26,7 @@ impl ResourceBuilder<'_> {
     pub fn restore_pod(&self, claim: &str) -> Option<Value> {
         let backup = &self.cluster.spec.bootstrap.as_ref()?.from_backup;
         let mut pod = json!({
-            "metadata": { "annotations": { RESTORE: claim } },
+            "metadata": { "labels": self.cluster.spec.pod_labels, "annotations": { RESTORE: claim } },
             "spec": {
                 "restartPolicy": "OnFailure",
                 "serviceAccountName": self.names.cluster,
@@ -35,11 +35,12 @@ impl ResourceBuilder<'_> {
                 "terminationGracePeriodSeconds": 1,
                 "securityContext": self.security_context(),
                 "containers": [self.restore_container(backup)],
-                "volumes": self.restore_volumes(),
+                "volumes": self.restore_volumes(backup),
             },
         });
         merge(&mut pod, self.scheduling());
         let mut object = self.object("v1", "Pod", &self.names.restore_pod(), pod);
+        merge(&mut object["metadata"]["labels"], to_json(&self.names.labels()));
         // Not a node: neither budget nor Services select it.
         object["metadata"]["labels"]["app.kubernetes.io/component"] = json!("restore");
         Some(object)
@@ -52,6 +53,7 @@ impl ResourceBuilder<'_> {
             mount("identity", "/etc/kvs/identity"),
         ];
         mounts.extend(self.ca_bundle().map(|(_, mount, _)| mount));
+        mounts.extend(backup.claim_name.as_ref().map(|_| mount("backups", BACKUP_DIRECTORY)));
         let prefix = backup.target.trim_end_matches('/');
         merge(
             &mut container,
@@ -72,31 +74,34 @@ impl ResourceBuilder<'_> {
 
     /// S3 credentials and endpoint, and the key of the backup. They take precedence over `spec.env`, which applies, too.
     fn restore_env(&self, backup: &FromBackup) -> Vec<Value> {
+        // Each restart of the container reads the Secret again, so correcting it resumes the restore.
         let key = |name: &str, key: &str| {
-            let from = json!({ "secretKeyRef": { "name": backup.secret_name, "key": key } });
-            json!({ "name": name, "valueFrom": from })
+            let from =
+                json!({ "name": backup.secret_name.as_ref()?, "key": key, "optional": true });
+            Some(json!({ "name": name, "valueFrom": { "secretKeyRef": from } }))
         };
         let optional = |name: &str, value: &Option<String>| {
             value.as_ref().map(|value| json!({ "name": name, "value": value }))
         };
-        let mut all = vec![key("AWS_ACCESS_KEY_ID", "id"), key("AWS_SECRET_ACCESS_KEY", "secret")];
-        // Each restart of the container reads it again, so correcting the Secret resumes the restore.
-        let mut age_key = key("KVS_BACKUP_KEY", "age-key");
-        age_key["valueFrom"]["secretKeyRef"]["optional"] = json!(true);
-        all.push(age_key);
-        all.extend(optional("AWS_ENDPOINT_URL", &backup.endpoint));
+        // An archive without its manifest, such as a download, is first unpacked into a temporary folder.
+        let mut all = vec![json!({ "name": "TMPDIR", "value": "/data" })];
+        all.extend(key("AWS_ACCESS_KEY_ID", "id"));
+        all.extend(key("AWS_SECRET_ACCESS_KEY", "secret"));
+        all.extend(key("KVS_BACKUP_KEY", "age-key"));
+        // With `AWS_ENDPOINT_URL`, the request for a role would go there, too.
+        all.extend(optional("AWS_ENDPOINT_URL_S3", &backup.endpoint));
         all.extend(optional("AWS_REGION", &backup.region));
         all.extend(self.ca_bundle().map(|(variable, _, _)| variable));
         dedup_by(all.into_iter().chain(self.cluster.spec.env.iter().map(to_json)), &["name"])
     }
 
-    fn restore_volumes(&self) -> Vec<Value> {
-        let claim = json!({ "claimName": self.names.claim(0) });
+    fn restore_volumes(&self, backup: &FromBackup) -> Vec<Value> {
         let mut volumes = vec![
-            json!({ "name": "data", "persistentVolumeClaim": claim }),
+            claimed("data", &self.names.claim(0)),
             secret("identity", &self.identity_secret_name()),
         ];
         volumes.extend(self.ca_bundle().map(|(_, _, volume)| volume));
+        volumes.extend(backup.claim_name.as_ref().map(|claim| claimed("backups", claim)));
         volumes
     }
 }

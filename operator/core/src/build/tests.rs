@@ -11,6 +11,7 @@ use crate::desired::DesiredState;
 use crate::observed::StoreState;
 use crate::plan::DesiredStatefulSet;
 
+mod backups;
 mod metadata;
 mod sites;
 

@@ -64,7 +64,7 @@ pub struct KvsBackupStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<String>,
 
-    /// Location: `s3://BUCKET/PREFIX`, or a directory on the disk of the member.
+    /// Location: `s3://BUCKET/PREFIX`, or a folder in the pod of the member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<String>,
 

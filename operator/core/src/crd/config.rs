@@ -46,6 +46,11 @@ impl NodeConfig {
         self.0.get("kubernetes").is_some_and(|kubernetes| !kubernetes["audience"].is_null())
     }
 
+    /// Whether nodes require and issue tokens.
+    pub fn has_auth(&self) -> bool {
+        self.0.get("auth_enabled") != Some(&Value::Bool(false))
+    }
+
     /// Whether the cluster never starts with an empty store.
     pub fn is_join_only(&self) -> bool {
         self.0.get("join_only") == Some(&Value::Bool(true))

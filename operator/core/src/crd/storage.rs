@@ -68,6 +68,16 @@ pub struct Storage {
     /// KvsCluster.
     #[serde(default)]
     pub retain: Retain,
+
+    /// Name of an existing `PersistentVolumeClaim` for backups, which needs `ReadWriteMany` for several nodes.
+    /// Nodes mount it at `/backups`, and `config.backup_target` defaults to `/backups/CLUSTER`. Changing it
+    /// restarts the pods. The operator never deletes this claim.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253), extend("x-kubernetes-validations" = rules(&[(
+        OBJECT_NAME,
+        "spec.storage.backupClaim must be a claim's name: lower-case letters, digits, hyphens and dots",
+    )])))]
+    pub backup_claim: Option<String>,
 }
 
 /// What happens to disks that are no longer needed.
@@ -92,22 +102,36 @@ impl Retain {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Bootstrap {
-    /// Restores a backup from an S3 bucket onto the first disk before any node starts; the other nodes sync
+    /// Restores a backup onto the first disk before any node starts; the other nodes sync
     /// from the first one. If the cluster has disks already, they are used instead, and the condition
-    /// `RestoreSkipped` reports that.
+    /// `RestoreSkipped` reports that. With `config.join_only`, no restore begins.
     pub from_backup: FromBackup,
 }
 
-/// A backup in an S3 bucket.
+/// A backup in an S3 bucket or on a volume.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-validations" = rules(&[(
+    "has(self.claimName) == self.target.startsWith('/')",
+    "spec.bootstrap.fromBackup.claimName is required for a folder as the target, and not allowed for a bucket",
+)])))]
 pub struct FromBackup {
-    /// Bucket and prefix: the `backup_target` of the cluster that made the backup, such as `s3://backups/db`.
+    /// Location of the backup, as in `status.target` of its `KvsBackup`: a bucket and prefix such as
+    /// `s3://backups/db`, or a folder such as `/backups/db`, where `/backups` is the root of `claimName`.
     #[schemars(length(min = 1, max = 512), extend("x-kubernetes-validations" = rules(&[(
-        "self.matches('^s3://[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](/[^/\\\\s]+)*$')",
-        "spec.bootstrap.fromBackup.target is not a bucket; write s3://bucket or s3://bucket/prefix",
+        "self.matches('^s3://[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](/[^/\\\\s]+)*$') || \
+         self.matches('^/backups(/[A-Za-z0-9_][A-Za-z0-9._-]*)*$')",
+        "spec.bootstrap.fromBackup.target is not valid; write s3://bucket or s3://bucket/prefix, or a folder below /backups",
     )])))]
     pub target: String,
+
+    /// Name of the `PersistentVolumeClaim` with the backup, if `target` is a folder. It can have any access mode.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253), extend("x-kubernetes-validations" = rules(&[(
+        OBJECT_NAME,
+        "spec.bootstrap.fromBackup.claimName must be a claim's name: lower-case letters, digits, hyphens and dots",
+    )])))]
+    pub claim_name: Option<String>,
 
     /// Name of the backup, as in `status.backup` of its `KvsBackup` or in `kvs backup list`.
     #[schemars(length(min = 1, max = 64), extend("x-kubernetes-validations" = rules(&[(
@@ -130,11 +154,12 @@ pub struct FromBackup {
     #[schemars(length(min = 1, max = 64))]
     pub region: Option<String>,
 
-    /// Name of a Secret with the access key id under `id` and the secret access key under `secret`. For an
-    /// encrypted backup, it also has a private key of age under `age-key`.
+    /// Name of a Secret with an access key for S3 under `id` and `secret`, and for an encrypted backup with a
+    /// private key of age under `age-key`. Without an access key, the role of the cluster's ServiceAccount is used.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253), extend("x-kubernetes-validations" = rules(&[(
         OBJECT_NAME,
         "spec.bootstrap.fromBackup.secretName must be a Secret's name: lower-case letters, digits, hyphens and dots",
     )])))]
-    pub secret_name: String,
+    pub secret_name: Option<String>,
 }

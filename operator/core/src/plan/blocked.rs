@@ -21,7 +21,10 @@ pub enum BlockedReason {
     /// No node has data, and `join_only` forbids an empty store.
     JoinOnly {
         is_site: bool,
+        has_backup: bool,
     },
+    /// There are no disks, and `join_only` forbids the restore of `spec.bootstrap`.
+    RestoreForbidden,
     /// A person has made this node of a site leave.
     NodeLeft(Ordinal),
     /// A person has made all nodes of a site leave.
@@ -92,7 +95,7 @@ impl BlockedReason {
             Self::ClusterFileUnusable(_) => "IdentityUnusable",
             Self::DataLost(_) => "DataLost",
             Self::AwaitingLink => "AwaitingLink",
-            Self::JoinOnly { .. } => "JoinOnly",
+            Self::JoinOnly { .. } | Self::RestoreForbidden => "JoinOnly",
             Self::NodeLeft(_) => "NodeLeft",
             Self::SiteLeft => "SiteLeft",
             Self::RotationRefused => "RotationRefused",
@@ -154,6 +157,7 @@ impl BlockedReason {
                 | Self::ClusterFileRequired(_)
                 | Self::ClusterFileUnusable(_)
                 | Self::JoinOnly { .. }
+                | Self::RestoreForbidden
                 | Self::DataLost(_)
                 | Self::NodeLeft(_)
                 | Self::SiteLeft
@@ -188,7 +192,11 @@ impl fmt::Display for BlockedReason {
                 "spec.config.join_only forbids a new store, and Secret {secret} with the cluster file of the existing one is \
                  missing: create it from your copy or from that of another site; to start a new store, remove the setting"
             ),
-            Self::JoinOnly { is_site } => join_only(f, *is_site),
+            Self::JoinOnly { is_site, has_backup } => join_only(f, *is_site, *has_backup),
+            Self::RestoreForbidden => f.write_str(
+                "spec.config.join_only forbids a restore: remove the setting if spec.bootstrap names the right backup; \
+                 otherwise bring a disk back, or create the KvsCluster again with another backup",
+            ),
             Self::ClusterFileUnusable(why) => {
                 write!(f, "the Secret with the cluster file cannot be used: {why}")
             }
@@ -304,16 +312,21 @@ impl fmt::Display for BlockedReason {
     }
 }
 
-fn join_only(f: &mut fmt::Formatter<'_>, is_site: bool) -> fmt::Result {
+fn join_only(f: &mut fmt::Formatter<'_>, is_site: bool, has_backup: bool) -> fmt::Result {
     let remedy = if is_site {
         "the nodes copy the data once a link to another site works, so check that its spec.site.links has the current \
          address of this one, or add its address here"
     } else {
         "bring a disk back, or delete the KvsCluster and its claims, and create it with spec.bootstrap.fromBackup"
     };
+    let otherwise = if has_backup {
+        "a backup is restored only into a new KvsCluster without claims and without the setting"
+    } else {
+        "to start a new store, remove the setting"
+    };
     write!(
         f,
-        "no node has data, and spec.config.join_only forbids an empty store: {remedy}; to start a new store, remove the setting"
+        "no node has data, and spec.config.join_only forbids an empty store: {remedy}; {otherwise}"
     )
 }
 

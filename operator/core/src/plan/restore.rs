@@ -21,6 +21,10 @@ pub(super) fn restore_first_disk(view: &ClusterView<'_>) -> Option<Plan> {
         return Some(wait(BlockedReason::PodTerminating(*last)));
     }
     let Some((first, _)) = observed.claims.first_key_value() else {
+        if view.desired.join_only {
+            // The backup may be far older than the lost store. A site copies the data of another one instead.
+            return (!view.desired.is_site).then(|| wait(BlockedReason::RestoreForbidden));
+        }
         return Some(Plan::step(
             OperationKind::Start,
             Step::CreateFirstClaim { size: view.desired.size },

@@ -40,9 +40,8 @@ pub(super) fn state(view: &ClusterView<'_>) -> StoreState {
     }
 }
 
-/// A cluster with a backup never starts empty anyway.
 fn forbids_empty_store(view: &ClusterView<'_>) -> bool {
-    view.desired.join_only && view.desired.backup.is_none() && !is_loss_accepted(view)
+    view.desired.join_only && !is_loss_accepted(view)
 }
 
 fn has_members(view: &ClusterView<'_>) -> bool {
@@ -88,7 +87,8 @@ pub(super) fn await_data(view: &ClusterView<'_>) -> StageResult {
         (_, None) if view.desired.names.joined_site.is_some() => BlockedReason::AwaitingLink,
         (StoreState::Initialized, None) => BlockedReason::DataLost(retired_disks(view)),
         (StoreState::Unknown, None) if forbids_empty_store(view) => {
-            BlockedReason::JoinOnly { is_site: view.desired.is_site }
+            let has_backup = view.desired.backup.is_some();
+            BlockedReason::JoinOnly { is_site: view.desired.is_site, has_backup }
         }
         (_, Some(ordinal)) if empty_nodes(view).next().is_some() => {
             BlockedReason::DiskUnexamined(ordinal)

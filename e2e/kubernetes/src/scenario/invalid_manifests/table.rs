@@ -71,8 +71,8 @@ pub(super) static SPECS: &[InvalidManifest] = &[
     wrong("rotation: -1", "greater than or equal to 0"),
     wrong("bootstrap: {}", "spec.bootstrap.fromBackup: Required value"),
     wrong(
-        "bootstrap: {fromBackup: {target: s3://backups, name: kvs-0190b6f24c1e-20261123T030000000Z}}",
-        "fromBackup.secretName: Required value",
+        "identitySecret: a\nbootstrap: {fromBackup: {target: /backups/db, name: kvs-0190b6f24c1e-20261123T030000000Z}}",
+        "claimName is required for a folder",
     ),
     wrong(
         "identitySecret: a\nbootstrap: {fromBackup: {target: backups, secretName: s, name: kvs-0190b6f24c1e-20261123T030000000Z}}",

@@ -314,3 +314,25 @@ fn override_expiry_is_validated() {
     accepted(until("2026-01-31T12:00:00Z"));
     rejected_at("spec.rollout.override.expires", until("9999-12-31T23:59:59Z"));
 }
+
+#[test]
+fn a_backup_is_restored_from_a_bucket_or_from_a_folder_of_a_claim() {
+    let on_claim = |target: &str| {
+        let mut spec = of_backup("target", target);
+        spec["bootstrap"]["fromBackup"]["claimName"] = json!("nfs");
+        spec
+    };
+    for target in ["/backups", "/backups/db", "/backups/a.b/c"] {
+        assert_eq!(refused(&cluster("db", on_claim(target)), None), Vec::<String>::new());
+    }
+    for target in ["/data/kvs/backups", "/backups2", "/backups/../data"] {
+        check(on_claim(target), "or a folder below /backups");
+    }
+    let mut misnamed = on_claim("/backups");
+    misnamed["bootstrap"]["fromBackup"]["claimName"] = json!("A b");
+    check(misnamed, "claimName must be a claim's name");
+    let storage = json!({ "size": "1Gi", "backupClaim": "A b" });
+    check(json!({ "storage": storage }), "backupClaim must be a claim's name");
+    check(on_claim("s3://abc"), "claimName is required for a folder");
+    check(of_backup("target", "/backups/db"), "claimName is required for a folder");
+}

@@ -1,7 +1,7 @@
 //! Starting from a backup.
 
 use super::*;
-use crate::observed::{ObservedRestorePod, Outcome, RestoreState};
+use crate::observed::{ObservedRestorePod, Outcome, RestoreState, StoreState};
 
 fn from_backup() -> DesiredState {
     DesiredState { backup: Some("kvs-1".into()), ..desired(3) }
@@ -145,4 +145,21 @@ fn cancelled_restore_is_ignored() {
     (observed.set, observed.pods) = (one.set, one.pods);
     let forgets = Step::SetRestoreState { uid: "claim".into(), restore: None };
     assert_eq!(plan(&desired(3), &observed).step, Some(forgets));
+}
+
+#[test]
+fn join_only_starts_no_restore_but_finishes_one() {
+    let join_only = DesiredState { join_only: true, ..from_backup() };
+    let anew = plan(&join_only, &empty());
+    assert_eq!((blocked(&anew), anew.step, anew.set), (vec!["JoinOnly"], None, None));
+    let restored = restoring(restore_pod(Some(Outcome::Succeeded)));
+    assert_eq!(plan(&join_only, &restored).step, step(&restored));
+}
+
+#[test]
+fn a_site_with_join_only_waits_for_a_link_instead_of_restoring() {
+    let site = DesiredState { join_only: true, is_site: true, ..from_backup() };
+    let anew = plan(&site, &empty());
+    assert_eq!((anew.step, anew.store), (None, StoreState::Unknown));
+    assert_eq!(anew.set.unwrap().replicas, 3);
 }
