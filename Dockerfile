@@ -17,6 +17,11 @@ COPY . .
 RUN --mount=type=cache,target=/root/.cache/kvs --mount=type=cache,target=/usr/local/cargo/registry \
     scripts/setup build && scripts/dist $PROGRAMS && scripts/stage
 
+# The commands that `make kubernetes` gives to the user. PROGRAMS must include both.
+FROM scratch AS clients
+COPY --from=build /src/dist/stage/certificates /etc/ssl/certs
+COPY --from=build /src/dist/kvs /src/dist/kubectl-kvs /usr/local/bin/
+
 # scripts/image takes what follows, and gives it its own folder as `build`.
 FROM scratch AS operator
 ARG VERSION=unknown

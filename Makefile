@@ -99,10 +99,11 @@ manifests: setup ## write the generated files: the OpenAPI document, reference p
 
 test-all: test test-cluster lint test-system test-docs test-clients test-packages test-interfaces test-console test-interop test-fuzz test-bench charts deny e2e-gate test-release ## run the linters and all tests except the long runs, which needs root
 
-test-system: ## run the tests that need root or a server: partitions, full disks, S3, SOPS, the rolling upgrade
+test-system: ## run the tests that need root or a server: partitions, full disks, S3, SOPS, Helm, Lua, the rolling upgrade
 	@scripts/setup system
 	@node/tests/power/selftest
-	@source scripts/lib.bash; use_sops; last=$$(scripts/released-program); older=$$(scripts/released-program 0.2); \
+	@e2e/kubernetes/docker-test
+	@source scripts/lib.bash; use_sops; use_helm4; last=$$(scripts/released-program); older=$$(scripts/released-program 0.2); \
 	  KVS_RELEASED=$$last KVS_RELEASED_0_2=$$older e2e/interop/with-s3 moto $(TEST) --no-fail-fast --tests -- --ignored
 	@e2e/interop/gnu-ld
 

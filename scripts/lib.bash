@@ -22,6 +22,9 @@ version() { sed -n '/^\[workspace.package\]/,/^\[/s/^version = "\(.*\)"/\1/p' "$
 # with_images REGISTRY TAG: copies an install.yaml from stdin to stdout, with other names of the two images.
 with_images() { sed -E "s#(image|value): (kvs|kvs-operator):[0-9].*#\\1: $1/\\2:$2#"; }
 
+# docker_save IMAGE FILE: uses a pipe, since Docker from snap cannot use files in hidden folders, even if they are open.
+docker_save() { docker save "$1" | cat >"$2"; }
+
 # Prints the folders of node/tests/released as VERSION-COMMIT, the oldest first. Sorts by the times of the commits, since
 # releases can have the same version.
 releases() {
@@ -91,9 +94,10 @@ cargo_tool() {
 
 # go_tool NAME MODULE VERSION [PACKAGE]: prints the path of a tool: an installed one, or one that is built once per
 # machine from MODULE/PACKAGE (default: cmd/NAME).
-go_tool() {
+go_tool() { command -v "$1" || built_go_tool "$@"; }
+
+built_go_tool() {
   local module
-  command -v "$1" && return
   if [[ ! -x $cache/tools/$1 ]]; then
     command -v go >/dev/null || { say "building $1 requires Go, which is not installed"; return 1; }
     say "Building $1 (once)"
@@ -127,6 +131,19 @@ conda_tool() {
 use_sops() {
   local program
   program=$(conda_tool sops go-sops=3.13.1 age=1.3.1)
+  PATH=${program%/*}:$PATH
+}
+
+# Makes `helm` a Helm 4, since Helm 3 has other options and does not wait for custom resources. Installing it from
+# conda-forge takes seconds, and building it takes minutes.
+use_helm4() {
+  local program
+  [[ $(command helm version --short 2>/dev/null) != v4.* ]] || return 0
+  if [[ ! -x $cache/tools/helm ]] && command -v micromamba >/dev/null; then
+    program=$(conda_tool helm kubernetes-helm=4.2.0) || return
+  else
+    program=$(built_go_tool "${helm[@]}") || return
+  fi
   PATH=${program%/*}:$PATH
 }
 

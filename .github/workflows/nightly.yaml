@@ -38,6 +38,17 @@ jobs:
             docker save -o "${target#*:}.tar" "${target#*:}:ci"
           done
           scripts/image-check kvs.tar kvs-operator.tar kvs-e2e.tar
+  # The other tests of `make kubernetes` imitate Docker, or bring their own programs.
+  quickstart:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+      - run: |
+          make kubernetes
+          export KUBECONFIG=~/.cache/kvs/trial/kubeconfig PATH=~/.cache/kvs/trial/bin:$PATH
+          kvs --version
+          kubectl kvs status db
   # All scenarios, on each supported release of Kubernetes.
   scenarios:
     runs-on: ubuntu-24.04

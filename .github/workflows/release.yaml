@@ -18,6 +18,8 @@ jobs:
       - uses: actions/checkout@v5
       - name: the tag is the version
         run: test "$GITHUB_REF_NAME" = "v$(source scripts/lib.bash && version)"
+      - uses: actions/setup-go@v6
+        with: { go-version: stable, cache: false }
       - run: make release
       - run: sudo --preserve-env=HOME,PATH e2e/interop/package
       - uses: actions/upload-artifact@v4

@@ -6,16 +6,26 @@
 
 cluster=$root/e2e/cluster/cluster
 
-has_kind() { docker info &>/dev/null; }
-has_native() { "$cluster" check &>/dev/null; }
+# Both print why the provider cannot run.
+has_kind() {
+  { docker info >/dev/null; } 2>&1 && return
+  echo "To use Docker, install and start it. On Linux, your user must be in the group docker."
+  return 1
+}
+has_native() {
+  "$cluster" check 2>&1 && return
+  echo "A cluster without Docker requires root on Linux."
+  return 1
+}
 
 # choose_provider PROVIDER…: chooses the first that can run here.
 choose_provider() {
+  local reason reasons=
   for provider; do
-    if "has_$provider"; then return; fi
+    if reason=$("has_$provider"); then return; fi
+    reasons+=$'\n'$reason
   done
-  "$cluster" check || true # prints its reason
-  die "no cluster can run on this machine: install and start Docker, or run this as root on Linux"
+  die "the cluster cannot run on this machine:$reasons"
 }
 
 # download NAME URL CHECKSUM_URL: installs a program into the folder of tools.
@@ -86,9 +96,15 @@ retry() {
 }
 
 load_images() { # archive…
-  local archive
+  local archive machine machines
   case $provider in
-  kind) for archive; do kind load image-archive --name "$kind_name" "$archive"; done ;;
+  kind)
+    machines=$(kind get nodes --name "$kind_name")
+    for machine in $machines; do
+      # shellcheck disable=SC2002 # kind passes the open file to Docker, which needs a pipe as in docker_save.
+      for archive; do cat "$archive" | kind load image-archive --name "$kind_name" --nodes "$machine" /dev/stdin; done
+    done
+    ;;
   native) "$cluster" load "$@" ;;
   esac
 }
