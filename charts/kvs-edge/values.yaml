@@ -1,3 +1,6 @@
+# The name of the objects. The default is the name of the release. Changing it replaces them.
+name: ""
+
 hub:
   # Required. The Secret with the invitation that `kvs edge invite --shared` prints at the hub.
   secretName: ""
@@ -16,7 +19,7 @@ hub:
 # Required. The pods that may read all pulled keys without a token, as the peers of a NetworkPolicy.
 anonymousReaders: []
 
-# The folder on each machine that keeps the data, below NAMESPACE/RELEASE. If it is empty, the data is in an emptyDir
+# The folder on each machine that keeps the data, below NAMESPACE/NAME. If it is empty, the data is in an emptyDir
 # volume, and a new pod serves nothing until it reaches the hub.
 hostPath: /var/lib/kvs-edge
 

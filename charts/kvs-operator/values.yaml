@@ -1,3 +1,6 @@
+# The name of the objects. The default is the name of the release. Changing it replaces them.
+name: ""
+
 # How many operators. One acts; another takes over within seconds.
 replicas: 2
 

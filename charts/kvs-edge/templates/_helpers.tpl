@@ -1,16 +1,16 @@
 {{- define "edge.selector" -}}
 app.kubernetes.io/name: kvs-edge
-app.kubernetes.io/instance: {{ .Release.Name | quote }}
+app.kubernetes.io/instance: {{ include "kvs.name" . | quote }}
 {{- end }}
 
 {{- define "edge.metadata" -}}
-name: {{ .Release.Name | quote }}
+name: {{ include "kvs.name" . | quote }}
 namespace: {{ .Release.Namespace | quote }}
 labels:
   {{- include "edge.selector" . | nindent 2 }}
   app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
   app.kubernetes.io/managed-by: {{ .Release.Service }}
-  helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
+  helm.sh/chart: {{ include "kvs.chart" . }}
 {{- end }}
 
 {{- define "edge.defaultSettings" -}}

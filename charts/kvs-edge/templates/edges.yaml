@@ -25,7 +25,7 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
     spec:
-      serviceAccountName: {{ .Release.Name | quote }}
+      serviceAccountName: {{ include "kvs.name" . | quote }}
       enableServiceLinks: false
       {{- range $field := list "imagePullSecrets" "tolerations" "priorityClassName" }}
       {{- with get $.Values $field }}
@@ -84,13 +84,13 @@ spec:
       - name: data
         {{- if .Values.hostPath }}
         hostPath:
-          path: {{ printf "%s/%s/%s" .Values.hostPath .Release.Namespace .Release.Name | quote }}
+          path: {{ printf "%s/%s/%s" .Values.hostPath .Release.Namespace (include "kvs.name" .) | quote }}
           type: DirectoryOrCreate
         {{- else }}
         emptyDir: {}
         {{- end }}
       - name: config
-        configMap: { name: {{ .Release.Name | quote }} }
+        configMap: { name: {{ include "kvs.name" . | quote }} }
       - name: hub
         secret:
           secretName: {{ required "set hub.secretName to the Secret with the output of `kvs edge invite --shared`" .Values.hub.secretName | quote }}

@@ -4,7 +4,7 @@ use, and a Deployment's selector and a binding's role cannot be changed. So a De
 cannot look it up, as in `helm template`, the value does.
 */}}
 {{- define "operator.hasManifestNames" -}}
-{{- with lookup "apps/v1" "Deployment" .Release.Namespace .Release.Name }}
+{{- with lookup "apps/v1" "Deployment" .Release.Namespace (include "kvs.name" .) }}
 {{- if not (hasKey .spec.selector.matchLabels "app.kubernetes.io/instance") }}true{{ end }}
 {{- else }}
 {{- if .Values.manifestNames }}true{{ end }}
@@ -15,7 +15,7 @@ cannot look it up, as in `helm template`, the value does.
 {{- define "operator.selector" -}}
 app.kubernetes.io/name: kvs-operator
 {{- if not (include "operator.hasManifestNames" .) }}
-app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/instance: {{ include "kvs.name" . }}
 {{- end }}
 {{- end }}
 
@@ -25,21 +25,21 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 {{- if not (include "operator.hasManifestNames" .) }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
-helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
+helm.sh/chart: {{ include "kvs.chart" . }}
 {{- end }}
 {{- end }}
 
 {{/* The name of what is outside the release's namespace, which two releases must not have in common. */}}
 {{- define "operator.everywhere" -}}
-{{ printf "%s-%s" .Release.Namespace .Release.Name | trunc 63 | trimSuffix "-" }}
+{{ printf "%s-%s" .Release.Namespace (include "kvs.name" .) | trunc 63 | trimSuffix "-" }}
 {{- end }}
 
 {{- define "operator.clusterRole" -}}
-{{ if include "operator.hasManifestNames" . }}{{ .Release.Name }}{{ else }}{{ include "operator.everywhere" . }}{{ end }}
+{{ if include "operator.hasManifestNames" . }}{{ include "kvs.name" . }}{{ else }}{{ include "operator.everywhere" . }}{{ end }}
 {{- end }}
 
 {{- define "operator.leaseRole" -}}
-{{ .Release.Name }}{{ if not (include "operator.hasManifestNames" .) }}-lease{{ end }}
+{{ include "kvs.name" . }}{{ if not (include "operator.hasManifestNames" .) }}-lease{{ end }}
 {{- end }}
 
 {{- define "operator.userRolePrefix" -}}
@@ -48,6 +48,6 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 
 {{- define "operator.subject" -}}
 - kind: ServiceAccount
-  name: {{ .Release.Name }}
+  name: {{ include "kvs.name" . }}
   namespace: {{ .Release.Namespace }}
 {{- end }}

@@ -1257,10 +1257,22 @@ spec:
                 properties:
                   fromBackup:
                     description: |-
-                      Restores a backup from an S3 bucket onto the first disk before any node starts; the other nodes sync
+                      Restores a backup onto the first disk before any node starts; the other nodes sync
                       from the first one. If the cluster has disks already, they are used instead, and the condition
-                      `RestoreSkipped` reports that.
+                      `RestoreSkipped` reports that. With `config.join_only`, no restore begins.
                     properties:
+                      claimName:
+                        description: >-
+                          Name of the `PersistentVolumeClaim` with the backup, if `target` is a folder.
+                          It can have any access mode.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: "spec.bootstrap.fromBackup.claimName must be a claim's name: lower-case letters, digits, hyphens and dots"
+                          rule: >-
+                            self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
                       endpoint:
                         description: "URL of the S3 endpoint, such as `https://s3.example.org` (default: Amazon's for the region)."
                         maxLength: 253
@@ -1292,30 +1304,39 @@ spec:
                         type: string
                       secretName:
                         description: |-
-                          Name of a Secret with the access key id under `id` and the secret access key under `secret`. For an
-                          encrypted backup, it also has a private key of age under `age-key`.
+                          Name of a Secret with an access key for S3 under `id` and `secret`, and for an encrypted backup with a
+                          private key of age under `age-key`. Without an access key, the role of the cluster's ServiceAccount is used.
                         maxLength: 253
                         minLength: 1
+                        nullable: true
                         type: string
                         x-kubernetes-validations:
                         - message: "spec.bootstrap.fromBackup.secretName must be a Secret's name: lower-case letters, digits, hyphens and dots"
                           rule: >-
                             self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
                       target:
-                        description: "Bucket and prefix: the `backup_target` of the cluster that made the backup, such as `s3://backups/db`."
+                        description: |-
+                          Location of the backup, as in `status.target` of its `KvsBackup`: a bucket and prefix such as
+                          `s3://backups/db`, or a folder such as `/backups/db`, where `/backups` is the root of `claimName`.
                         maxLength: 512
                         minLength: 1
                         type: string
                         x-kubernetes-validations:
                         - message: >-
-                            spec.bootstrap.fromBackup.target is not a bucket; write s3://bucket or
-                            s3://bucket/prefix
-                          rule: self.matches('^s3://[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](/[^/\\s]+)*$')
+                            spec.bootstrap.fromBackup.target is not valid; write s3://bucket or
+                            s3://bucket/prefix, or a folder below /backups
+                          rule: >-
+                            self.matches('^s3://[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](/[^/\\s]+)*$') ||
+                            self.matches('^/backups(/[A-Za-z0-9_][A-Za-z0-9._-]*)*$')
                     required:
                     - name
-                    - secretName
                     - target
                     type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        spec.bootstrap.fromBackup.claimName is required for a folder as the target, and
+                        not allowed for a bucket
+                      rule: has(self.claimName) == self.target.startsWith('/')
                 required:
                 - fromBackup
                 type: object
@@ -1948,6 +1969,38 @@ spec:
                   rule: >-
                     self.all(id,
                     id.matches('^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$'))
+              groups:
+                description: |-
+                  Groups of users. An existing group of the same name is taken over. A group that is removed from this list loses
+                  its scopes and members. Other groups are not changed.
+                items:
+                  description: A group of users.
+                  properties:
+                    name:
+                      description: Name of the group, as in `spec.groups` of a `KvsUser`.
+                      maxLength: 512
+                      minLength: 1
+                      type: string
+                      x-kubernetes-validations:
+                      - message: "the group admin is built in, and names that begin with kvs-operator: are reserved; choose another name"
+                        rule: self != 'admin' && !self.startsWith('kvs-operator:')
+                    scopes:
+                      description: Permissions of its members, such as `write:shop`.
+                      items:
+                        maxLength: 256
+                        minLength: 1
+                        type: string
+                      maxItems: 64
+                      type: array
+                      x-kubernetes-list-type: set
+                  required:
+                  - name
+                  type: object
+                maxItems: 256
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
               hub:
                 description: |-
                   Makes this cluster an edge: a store of its own that mirrors some prefixes of a hub. Adding or removing
@@ -2159,6 +2212,19 @@ spec:
                   rule: >-
                     self.all(k,
                     k.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+              ownerSite:
+                description: |-
+                  In a store with several sites: the site that writes `groups` and `quotas` (default: the site without
+                  `spec.site.join`). The others only compare theirs with the store. Give all sites the same value.
+                maxLength: 32
+                minLength: 1
+                nullable: true
+                type: string
+                x-kubernetes-validations:
+                - message: >-
+                    the name of a site has lower-case letters, digits and hyphens, and no hyphen at
+                    either end
+                  rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
               podAnnotations:
                 additionalProperties:
                   type: string
@@ -2221,6 +2287,47 @@ spec:
                 - message: "spec.priorityClassName must be a PriorityClass's name: lower-case letters, digits, hyphens and dots"
                   rule: >-
                     self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+              quotas:
+                description: |-
+                  Quotas of prefixes. An existing quota of the same prefix is taken over. A quota that is removed from this list is
+                  deleted. Other quotas are not changed.
+                items:
+                  description: Limits for the keys at and below a prefix.
+                  properties:
+                    maxBytes:
+                      description: Maximum stored size including history, such as `1Gi`.
+                      maxLength: 32
+                      minimum: 0.0
+                      nullable: true
+                      pattern: ^[0-9]+([.][0-9]+)?([KMGTPE]i|[kMGTPE]|[eE][+]?[0-9]{1,2})?$
+                      x-kubernetes-int-or-string: true
+                    maxKeys:
+                      description: Maximum number of keys.
+                      format: int64
+                      minimum: 0.0
+                      nullable: true
+                      type: integer
+                    prefix:
+                      description: The prefix, such as `shop`, or `/` for all keys.
+                      maxLength: 512
+                      minLength: 1
+                      type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          write a prefix such as shop/carts, without * and without a slash at either end,
+                          or / for all keys
+                        rule: self.matches('^(/|[^/*]+(/[^/*]+)*)$')
+                  required:
+                  - prefix
+                  type: object
+                  x-kubernetes-validations:
+                  - message: a quota needs maxBytes, maxKeys or both
+                    rule: has(self.maxBytes) || has(self.maxKeys)
+                maxItems: 256
+                type: array
+                x-kubernetes-list-map-keys:
+                - prefix
+                x-kubernetes-list-type: map
               replicas:
                 default: 3
                 description: |-
@@ -2527,6 +2634,19 @@ spec:
               storage:
                 description: Disks of the nodes.
                 properties:
+                  backupClaim:
+                    description: |-
+                      Name of an existing `PersistentVolumeClaim` for backups, which needs `ReadWriteMany` for several nodes.
+                      Nodes mount it at `/backups`, and `config.backup_target` defaults to `/backups/CLUSTER`. Changing it
+                      restarts the pods. The operator never deletes this claim.
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: "spec.storage.backupClaim must be a claim's name: lower-case letters, digits, hyphens and dots"
+                      rule: >-
+                        self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
                   retain:
                     default: Retain
                     description: |-
@@ -2861,7 +2981,7 @@ spec:
                   `Ready`, `Available`, `Progressing`, `Degraded`, `Converged`, `StorageReady`, `Paused`, `UpdateAvailable`,
                   `Initialized`; and while they apply, `FoundedApart`, `StoreKept`, `RestoreSkipped`, `ReplacementSkipped`,
                   `MemberWithoutPod`, `OverrideExpired`, `MonitoringSkipped`, `UnsupportedSize`, `RemoteMember`, `Linked`,
-                  `TlsChanging`.
+                  `TlsChanging`, `UsersOrphaned`.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -2911,6 +3031,28 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              declared:
+                description: >-
+                  The groups and quotas that the operator removes once they are no longer in the
+                  spec.
+                items:
+                  description: An entry of `spec.groups` or `spec.quotas`.
+                  properties:
+                    kind:
+                      description: "`Group` or `Quota`."
+                      enum:
+                      - Group
+                      - Quota
+                      type: string
+                    name:
+                      description: Name of the group, or prefix of the quota.
+                      type: string
+                  required:
+                  - kind
+                  - name
+                  type: object
+                type: array
+                x-kubernetes-list-type: atomic
               endpoint:
                 description: URL for clients within the Kubernetes cluster.
                 nullable: true
@@ -3260,7 +3402,7 @@ spec:
                 nullable: true
                 type: string
               target:
-                description: "Location: `s3://BUCKET/PREFIX`, or a directory on the disk of the member."
+                description: "Location: `s3://BUCKET/PREFIX`, or a folder in the pod of the member."
                 nullable: true
                 type: string
             type: object
@@ -3364,6 +3506,8 @@ spec:
             - message: "spec.cluster cannot change: its KvsBackups are of that cluster. Create another KvsBackupSchedule"
               rule: self.cluster == oldSelf.cluster
           status:
+            default:
+              observedGeneration: 0
             description: State of a schedule.
             nullable: true
             properties:
@@ -3522,7 +3666,9 @@ spec:
                 minLength: 1
                 type: string
               groups:
-                description: Groups of the user, which must exist. Removes the user from all other groups.
+                description: >-
+                  Groups of the user, such as those in `spec.groups` of the cluster. Removes the
+                  user from all other groups.
                 items:
                   maxLength: 512
                   minLength: 1
@@ -3784,6 +3930,10 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - jsonPath: .status.deployment.id
+      name: Deployment
+      priority: 1
+      type: string
     - jsonPath: .status.message
       name: Message
       priority: 1
@@ -3803,7 +3953,7 @@ spec:
               adopt:
                 default: false
                 description: |-
-                  Takes over what exists already: with `source: cluster` the object, with `source: configMap` the keys
+                  Takes over what exists already: with `source: cluster` the object, otherwise the keys
                   below the prefix. Its content is replaced. The object then stays when the `KvsConfigMap` is deleted.
                 type: boolean
               annotations:
@@ -3826,13 +3976,34 @@ spec:
                   rule: >-
                     self.all(k, !k.startsWith('kvs.kalzu.dev/') &&
                     !k.matches('^app[.]kubernetes[.]io/(name|instance|component|managed-by)$'))
+              apply:
+                description: "Options for `source: files`."
+                nullable: true
+                properties:
+                  allowMassDelete:
+                    default: false
+                    description: Accepts that more than half of the keys are deleted.
+                    type: boolean
+                  allowWiderAccess:
+                    default: false
+                    description: Accepts modes by which more users can read existing keys and their history.
+                    type: boolean
+                  stage:
+                    description: "Name of a stage in `kvs-apply.yaml`, which must have `spec.prefix` (default: the only stage with that prefix)."
+                    maxLength: 100
+                    minLength: 1
+                    nullable: true
+                    type: string
+                type: object
               cluster:
                 description: Name of the `KvsCluster` in this namespace.
                 maxLength: 40
                 minLength: 1
                 type: string
               items:
-                description: "The keys to include, with their names in the object (default: all keys; `a/b` has the name `a.b`)."
+                description: |-
+                  The keys to include, with their names in the object (default: all keys; `a/b` has the name `a.b`). With
+                  `source: files`, `key` is the path of a file.
                 items:
                   description: A key and its name in the object.
                   properties:
@@ -3888,7 +4059,7 @@ spec:
               name:
                 description: |-
                   Name of the object (default: the name of the `KvsConfigMap`). With `source: cluster` it must not exist
-                  yet.
+                  yet. With the other sources, the name can change.
                 maxLength: 253
                 minLength: 1
                 nullable: true
@@ -3899,7 +4070,7 @@ spec:
                     self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
               ownerSite:
                 description: |-
-                  In a store with several sites: the site that writes the keys with `source: configMap` (default: the site
+                  In a store with several sites: the site that writes the keys with `source: configMap` or `files` (default: the site
                   without `spec.site.join`).
                 maxLength: 32
                 minLength: 1
@@ -3932,30 +4103,37 @@ spec:
                 default: cluster
                 description: |-
                   `cluster`: the object has what the keys have. `configMap`: the keys have what the object has, also if
-                  its kind is Secret.
+                  its kind is Secret. `files`: the same, but its entries are files for `kvs apply`, with a `kvs-apply.yaml`.
                 enum:
                 - cluster
                 - configMap
+                - files
                 type: string
             required:
             - cluster
             - prefix
             type: object
             x-kubernetes-validations:
-            - message: spec.kind and spec.source cannot change. Create another KvsConfigMap
-              rule: self.kind == oldSelf.kind && self.source == oldSelf.source
+            - message: >-
+                spec.kind and spec.source cannot change, except from configMap to files. Create
+                another KvsConfigMap
+              rule: >-
+                self.kind == oldSelf.kind && (self.source == oldSelf.source || oldSelf.source
+                == 'configMap' && self.source == 'files')
             - message: "spec.name cannot change: programs would keep reading the old object. Create another KvsConfigMap"
               rule: >-
-                has(self.name) == has(oldSelf.name) && (!has(self.name) || self.name ==
-                oldSelf.name)
-            - message: "spec.cluster and spec.prefix cannot change with source: configMap, since the keys written so far would stay. Create another KvsConfigMap"
+                self.source != 'cluster' || (has(self.name) == has(oldSelf.name) &&
+                (!has(self.name) || self.name == oldSelf.name))
+            - message: "spec.cluster and spec.prefix cannot change with source: configMap or files, since the keys written so far would stay. Create another KvsConfigMap"
               rule: >-
-                self.source != 'configMap' || self.cluster == oldSelf.cluster && self.prefix ==
+                self.source == 'cluster' || self.cluster == oldSelf.cluster && self.prefix ==
                 oldSelf.prefix
-            - message: "spec.labels, spec.annotations and spec.secretType have no effect with source: configMap, which only reads the object. Omit them"
+            - message: "spec.labels, spec.annotations and spec.secretType have no effect with source: configMap or files, which only reads the object. Omit them"
               rule: >-
-                self.source != 'configMap' || !has(self.labels) && !has(self.annotations) &&
+                self.source == 'cluster' || !has(self.labels) && !has(self.annotations) &&
                 !has(self.secretType)
+            - message: "spec.apply is for source: files"
+              rule: "!has(self.apply) || self.source == 'files'"
             - message: "spec.secretType is for kind: Secret"
               rule: "!has(self.secretType) || self.kind == 'Secret'"
             - message: "spec.secretType cannot change: Kubernetes keeps the type of a Secret. Create another KvsConfigMap"
@@ -3969,7 +4147,9 @@ spec:
             nullable: true
             properties:
               conditions:
-                description: "`Ready`: whether object and keys are equal, and there is at least one key."
+                description: |-
+                  `Ready`: whether object and keys are equal, and there is at least one key. If the object is the source, `Stalled`
+                  says that it was refused, and `Delivered` whether all nodes and edges have confirmed it.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -4019,18 +4199,52 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              deployment:
+                description: The deployment that last made the keys equal to the object.
+                nullable: true
+                properties:
+                  awaited:
+                    description: The first ten nodes and edges that have not confirmed it.
+                    items:
+                      type: string
+                    type: array
+                  edges:
+                    description: The same for the edges that pull keys of the prefix.
+                    type: string
+                  id:
+                    description: Its id in `kvs deployment list`.
+                    type: string
+                  nodes:
+                    description: How many nodes have confirmed it, such as `2/3`.
+                    type: string
+                  sites:
+                    additionalProperties:
+                      type: string
+                    description: The same for the nodes of each site.
+                    type: object
+                required:
+                - edges
+                - id
+                - nodes
+                type: object
               keys:
                 description: Number of keys that were last copied.
                 format: int32
                 nullable: true
                 type: integer
               lastChange:
-                description: "When the operator last changed the object, or with `source: configMap` the keys."
+                description: >-
+                  When the operator last changed the object, or the keys if the object is their
+                  source.
                 format: date-time
                 nullable: true
                 type: string
               message:
                 description: Why object and keys may differ.
+                nullable: true
+                type: string
+              notAtomic:
+                description: Why the last change was written key by key, if it could not be a deployment.
                 nullable: true
                 type: string
               observedGeneration:

@@ -4,7 +4,7 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ $.Release.Name }}
+  name: {{ include "kvs.name" $ }}
   namespace: {{ $.Release.Namespace }}
   labels: {{- include "operator.labels" $ | nindent 4 }}
 spec:
@@ -15,7 +15,7 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  name: {{ $.Release.Name }}
+  name: {{ include "kvs.name" $ }}
   namespace: {{ $.Release.Namespace }}
   labels:
     {{- include "operator.labels" $ | nindent 4 }}
@@ -33,7 +33,7 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ $.Release.Name }}
+  name: {{ include "kvs.name" $ }}
   namespace: {{ $.Release.Namespace }}
   labels:
     {{- include "operator.labels" $ | nindent 4 }}
@@ -48,7 +48,7 @@ spec:
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ $.Release.Name }}-dashboard
+  name: {{ include "kvs.name" $ }}-dashboard
   namespace: {{ $.Release.Namespace }}
   labels:
     grafana_dashboard: "1"

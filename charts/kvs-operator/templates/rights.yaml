@@ -1,13 +1,13 @@
 {{- /* Helm deletes only what was once part of the release, so the roles of install.yaml would stay in force. */}}
 {{- if and .Release.IsInstall (or .Values.watchNamespaces (not .Values.userRoles)) (include "operator.hasManifestNames" .) }}
-{{- if lookup "apps/v1" "Deployment" .Release.Namespace .Release.Name }}
+{{- if lookup "apps/v1" "Deployment" .Release.Namespace (include "kvs.name" .) }}
 {{- fail "The roles of install.yaml would be left behind. Take the operator over without watchNamespaces and userRoles, and then set them with `helm upgrade`." }}
 {{- end }}
 {{- end }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "kvs.name" . }}
   namespace: {{ .Release.Namespace }}
   labels: {{- include "operator.labels" . | nindent 4 }}
 ---

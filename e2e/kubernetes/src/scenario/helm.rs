@@ -1,8 +1,11 @@
 //! The charts, installed with Helm.
 
+mod umbrella;
+
 use std::path::Path;
 use std::time::Duration;
 
+use futures_util::TryFutureExt as _;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{Patch, PatchParams, ValidationDirective};
 use serde_json::Value;
@@ -23,7 +26,7 @@ pub(super) const SMALL: &str = "storage.size=1Gi,config.auth_enabled=false,confi
 const EXAMPLE: &str = "examples/kubernetes/namespaced.yaml";
 /// Valid values of the operator's chart, then of the cluster's.
 const OPERATORS: &[&str] = &[
-    "replicas=1",
+    "replicas=1,name=other,enabled=true",
     "watchNamespaces={a,b}",
     "crds.install=false,userRoles=false",
     "manifestNames=true",
@@ -39,7 +42,7 @@ const OPERATORS: &[&str] = &[
     "resources.requests.cpu=1,resources.limits.memory=1Gi",
 ];
 const CLUSTERS: &[&str] = &[
-    "name=other",
+    "name=other,enabled=true",
     "replicas=5,storage.size=20Gi,storage.storageClassName=fast,storage.retain=Delete",
     "mode=Paused,config.log_level=debug,config.limits.value_size=2MiB",
     "tls.mode=Secret,tls.secretName=web",
@@ -51,6 +54,9 @@ const CLUSTERS: &[&str] = &[
     "identitySecret=mine,site.name=iad,site.join=true,site.links[0]=fra:9081,site.address=iad:9081,\
      site.allowedNetworks[0]=10.0.0.0/8,site.service.type=LoadBalancer,site.service.annotations.note=b,\
      site.service.loadBalancerClass=example.org/lb,site.service.nodePort=30981",
+    "groups[0].name=shop,groups[0].scopes={read:shop},quotas[0].prefix=shop,quotas[0].maxBytes=1Gi,ownerSite=fra",
+    "identitySecret=mine,storage.backupClaim=backups,bootstrap.fromBackup.claimName=backups,\
+     bootstrap.fromBackup.target=/backups/db,bootstrap.fromBackup.name=kvs-0190b6f24c1e-20261123T030000000Z",
     "rollout.canary=1,rollout.timeoutMinutes=30,rotation=2",
     "resources.requests.memory=1Gi,resources.limits.cpu=2,nodeSelector.disk=fast,podLabels.team=a,podAnnotations.note=b",
     "labels.team=a,annotations.note=b,global.region=here",
@@ -86,7 +92,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     }
     empty_maps(namespace).await?;
     testbed.scale_operator(0).await?;
-    let done = life(testbed, namespace).await;
+    let done = umbrella::run(testbed, namespace).and_then(|()| life(testbed, namespace)).await;
     // Other scenarios need the shared operator.
     let _ = helm(&["uninstall", "kvs-operator", "-n", namespace, "--wait"]).await;
     testbed.scale_operator(2).await?;
@@ -162,17 +168,22 @@ async fn dry_run(testbed: &Testbed, namespace: &str, mut object: Value) -> Resul
     Ok(())
 }
 
+/// Values of an operator for this namespace, with the images under test.
+fn operator_values(testbed: &Testbed, namespace: &str) -> String {
+    let image = testbed.image("kvs-operator");
+    let (repository, tag) = image.rsplit_once(':').unwrap_or((&image, "latest"));
+    format!(
+        "watchNamespaces={{{namespace}}},image.repository={repository},image.tag={tag},nodeImage={},\
+         podLabels.from=chart",
+        testbed.image("kvs"),
+    )
+}
+
 /// Installs an operator and a cluster from their charts, upgrades, uninstalls and reinstalls them.
 async fn life(testbed: &Testbed, namespace: &str) -> Result<String, Failure> {
     let (cluster, agent) =
         (Cluster::new(testbed, namespace, "db"), Agent::start(testbed, namespace).await?);
-    let image = testbed.image("kvs-operator");
-    let (repository, tag) = image.rsplit_once(':').unwrap_or((&image, "latest"));
-    let here = format!(
-        "watchNamespaces={{{namespace}}},image.repository={repository},image.tag={tag},nodeImage={},\
-         podLabels.from=chart",
-        testbed.image("kvs"),
-    );
+    let here = operator_values(testbed, namespace);
     let operator =
         ["install", "kvs-operator", "charts/kvs-operator", "-n", namespace, "-f", EXAMPLE];
     helm(&[&operator[..], &["--set", &here]].concat()).await?;

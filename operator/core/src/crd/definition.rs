@@ -61,7 +61,7 @@ pub fn definitions() -> [CustomResourceDefinition; 5] {
     [
         definition(),
         KvsBackup::crd(),
-        with_rules(KvsBackupSchedule::crd(), SCHEDULE.map(rule)),
+        with_rules(with_initial_status(KvsBackupSchedule::crd()), SCHEDULE.map(rule)),
         with_rules(with_initial_status(KvsUser::crd()), user::NAME.map(rule)),
         with_initial_status(KvsConfigMap::crd()),
     ]

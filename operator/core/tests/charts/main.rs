@@ -1,11 +1,14 @@
 //! Checks the charts, and generates parts of them from the code.
 
+mod argocd;
 mod manifest;
 mod schema;
+mod subcharts;
 mod values;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use kvs_operator_core::crd;
 use serde_json::Value;
@@ -24,6 +27,13 @@ fn yaml(of: &str) -> Value {
 
 fn json(of: &str) -> Value {
     serde_json::from_str(&read(of)).unwrap_or_else(|error| panic!("{of}: {error}"))
+}
+
+/// Returns the output, or that of the error.
+fn run(command: &mut Command) -> Result<String, String> {
+    let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
+    let text = |bytes| String::from_utf8(bytes).unwrap();
+    if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
 }
 
 fn is_update() -> bool {

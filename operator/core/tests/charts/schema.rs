@@ -55,6 +55,8 @@ fn schema() -> Value {
         schema["properties"][name] = own;
     }
     schema["properties"]["global"] = json!({ "type": "object" });
+    // For the `condition` of a parent chart. A default would take precedence over the parent's `tags`.
+    schema["properties"]["enabled"] = json!({ "type": "boolean" });
     schema["$schema"] = json!("https://json-schema.org/draft-07/schema#");
     schema["title"] = json!("Values of kvs-cluster");
     schema

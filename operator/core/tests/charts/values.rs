@@ -115,8 +115,8 @@ fn check_values(chart: &str) {
         };
         assert!(told.iter().any(is_told), "{name} has no comment");
     }
-    let of_schema =
-        schema["properties"].as_object().unwrap().keys().filter(|name| *name != "global");
+    let is_own = |name: &&String| !matches!(name.as_str(), "global" | "enabled");
+    let of_schema = schema["properties"].as_object().unwrap().keys().filter(is_own);
     let missing: Vec<&String> =
         of_schema.filter(|name| values.get(name.as_str()).is_none()).collect();
     assert!(missing.is_empty(), "not in values.yaml: {missing:?}");
