@@ -7,7 +7,8 @@
 //! 3. `schedule` decides what each stage needs. `rollout` writes the `stage`, waits for its `delivery`, runs the `check`, and
 //!    undoes all stages if that fails.
 //!
-//! `records` has `kvs deployment`, and `revert` what that shares with `kvs rollback`.
+//! `records` has `kvs deployment`, and `revert` what that shares with `kvs rollback`. [`unattended`] takes the same steps for the
+//! operator.
 
 mod access;
 mod changes;
@@ -42,6 +43,7 @@ mod stage;
 mod state;
 mod status;
 mod target;
+pub mod unattended;
 mod unmatched;
 mod violations;
 mod writer;
@@ -71,6 +73,7 @@ pub(crate) use self::state::values;
 use self::target::Target;
 pub(crate) use self::target::{below, name_below};
 pub(crate) use self::writer::Writer;
+pub use self::writer::new_id;
 use crate::remote::Remote;
 use crate::{CommandResult, Failure, output, terminal};
 

@@ -13,6 +13,7 @@ mod records;
 mod reports;
 mod rights;
 mod secrets;
+mod unattended;
 
 use assert_cmd::Command;
 use assert_cmd::assert::Assert;

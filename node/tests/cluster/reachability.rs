@@ -104,7 +104,9 @@ async fn an_initial_sync_completes_over_a_slow_link() {
     let large = noise(900_000);
     first.put("large", &large).await;
     network.slow_down(2, "1mbit");
-    let second = second.start_ready().await;
+    // After ten seconds, a node no longer prints the line that `start_ready` waits for.
+    let second = second.start();
+    second.wait_until_ready().await;
     assert_eq!(second.text("large").await, Some(large));
 }
 

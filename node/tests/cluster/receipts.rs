@@ -78,6 +78,47 @@ async fn deployments_of_separated_sites_merge_by_key_and_the_status_reports_that
     }
 }
 
+/// A load balancer can give the repetition of a request to a node that has not heard of the first.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deployment_that_two_nodes_have_written_is_one_and_can_be_undone() {
+    for undoes_apart in [false, true] {
+        let sites = TwoSites::<1, 1>::new("");
+        let (fra, iad) = sites.start().await;
+        deploy(&fra[0], "first", &[("a", "1")]).await;
+        until_lacking(&fra[0], "first", &[]).await;
+        sites.proxy.cut();
+        for node in [&fra[0], &iad[0]] {
+            deploy(node, "twice", &[("a", "2"), ("b", "2")]).await;
+        }
+        let reconnect = async |id| {
+            sites.proxy.repair();
+            all_linked(&fra, &iad).await;
+            all_converged(&[&fra[0], &iad[0]]).await;
+            for node in [&fra[0], &iad[0]] {
+                let delivery = until_lacking(node, id, &[]).await;
+                assert_eq!(
+                    (delivery.current.as_deref(), delivery.drifted),
+                    (Some(id), Some(false))
+                );
+            }
+        };
+        if !undoes_apart {
+            reconnect("twice").await;
+        }
+        let twice = Some("twice".to_owned());
+        let undo = DeploymentRequest {
+            id: "undo".to_owned(),
+            previous: twice.clone(),
+            undo: twice,
+            ..Default::default()
+        };
+        let node = if undoes_apart { &iad[0] } else { &fra[0] };
+        node.client().deploy("shop", &undo).await.unwrap();
+        reconnect("undo").await;
+        fra[0].wait_for_value("shop/a", "1").await;
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn either_of_two_concurrent_deployments_can_be_restored() {
     let sites = TwoSites::<1, 1>::new("");

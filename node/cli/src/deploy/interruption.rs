@@ -18,6 +18,11 @@ const INTERRUPTED: &str = "the command was interrupted";
 pub(super) struct Interruption(watch::Receiver<bool>);
 
 impl Interruption {
+    /// For work that leaves signals to its caller.
+    pub(super) fn never() -> Self {
+        Self(watch::channel(false).1)
+    }
+
     pub(super) async fn during(work: impl AsyncFnOnce(Self) -> CommandResult) -> CommandResult {
         let mut ending = vec![Signal::INT, Signal::TERM];
         ending.extend((is_ignored(Signal::HUP) == Some(false)).then_some(Signal::HUP));
@@ -49,7 +54,7 @@ impl Interruption {
         let mut receiver = self.0.clone();
         tokio::select! {
             biased;
-            _ = receiver.wait_for(|is_interrupted| *is_interrupted) => Err(INTERRUPTED.to_owned()),
+            Ok(_) = receiver.wait_for(|is_interrupted| *is_interrupted) => Err(INTERRUPTED.to_owned()),
             result = work => Ok(result),
         }
     }

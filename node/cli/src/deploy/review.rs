@@ -101,6 +101,20 @@ impl<'a> Review<'a> {
         plans: &[Plan<'_>],
         check: Option<(&Check, Duration)>,
     ) -> CommandResult {
+        let conclusion = if self.message.is_some() {
+            "Nothing was changed."
+        } else {
+            "This plan cannot be applied."
+        };
+        refuse(self.reasons(plans, check).await?, conclusion)
+    }
+
+    /// Fails only if the node could not be asked.
+    pub(super) async fn reasons(
+        &self,
+        plans: &[Plan<'_>],
+        check: Option<(&Check, Duration)>,
+    ) -> Result<Vec<String>, Failure> {
         let mut reasons = Vec::from_iter(check.and_then(|check| self.of_check(plans, check)));
         let resumes = plans.iter().any(|plan| plan.unchecked().is_some());
         // An earlier run of the same job has changed the other stages itself.
@@ -128,14 +142,7 @@ impl<'a> Review<'a> {
                 "you may only read, so the permissions to write{limits} were not checked"
             ));
         }
-        refuse(
-            reasons,
-            if self.message.is_some() {
-                "Nothing was changed."
-            } else {
-                "This plan cannot be applied."
-            },
-        )
+        Ok(reasons)
     }
 
     async fn of_access(&self, plan: &Plan<'_>) -> Result<Vec<String>, Failure> {

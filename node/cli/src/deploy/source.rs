@@ -44,6 +44,17 @@ pub(super) struct SourceOptions {
 }
 
 impl SourceOptions {
+    /// Selects the stage with this name or else with this prefix. Without stages, the prefix gets the whole folder.
+    pub(super) fn of_one_stage(manifest: &Manifest, prefix: String, name: Option<String>) -> Self {
+        let under = manifest.stages.is_empty().then(|| prefix.clone());
+        Self {
+            under,
+            stage: vec![name.unwrap_or(prefix)],
+            commit: None,
+            reading: ReadOptions::default(),
+        }
+    }
+
     pub(super) fn is_given(&self) -> bool {
         let ReadOptions { from, parse, split, key, decimal, rename, follow_links } = &self.reading;
         let texts = [&self.under, &self.commit, key].map(Option::is_some);
@@ -156,7 +167,7 @@ impl SourceOptions {
     }
 }
 
-fn read_manifest(folder: &Path) -> Result<Manifest, Failure> {
+pub(super) fn read_manifest(folder: &Path) -> Result<Manifest, Failure> {
     let unusable =
         |path: &Path, reason: String| Failure::new(format!("{}: {reason}", path.display()));
     folder.metadata().map_err(|error| unusable(folder, error.to_string()))?;

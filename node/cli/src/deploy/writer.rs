@@ -17,7 +17,8 @@ use crate::{CommandResult, Failure, output};
 const PATIENCE: Duration = Duration::from_secs(30);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
-/// A client that stays on one node, since only that node recognizes a repeated request.
+/// A client that stays on one address, since a node recognizes a repeated request. Behind a load balancer, its session keeps the
+/// requests in order, and a deployment that two nodes have written is merged into one, since it has one id and equal values.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Writer<'a> {
     pub(crate) client: &'a Client,
@@ -26,7 +27,7 @@ pub(crate) struct Writer<'a> {
 }
 
 /// A new id of a deployment or a rollout.
-pub(super) fn new_id(kind: char) -> String {
+pub fn new_id(kind: char) -> String {
     format!("{kind}-{:012x}", rand::random::<u64>() >> 16)
 }
 
@@ -57,10 +58,12 @@ impl Writer<'_> {
         };
         match self.client.full().deployment(prefix, Some(id)).await {
             Ok(found) => Ok(found.deployment),
-            // Without a refusal, the first request may still be on its way.
+            // Without a refusal, the first request may still be on its way. In a cluster, a load balancer may have given it to
+            // another node.
             Err(absent)
                 if absent.code() == Some(ErrorCode::DeploymentAbsent)
-                    && error.class() == ErrorClass::Refused =>
+                    && error.class() == ErrorClass::Refused
+                    && self.is_lone_node(prefix).await =>
             {
                 Err(refused(prefix, error))
             }
@@ -72,6 +75,14 @@ impl Writer<'_> {
                 Err(Failure::with_code(text, exit::UNKNOWN))
             }
         }
+    }
+
+    async fn is_lone_node(&self, prefix: &str) -> bool {
+        self.client
+            .full()
+            .delivery(prefix, None, false)
+            .await
+            .is_ok_and(|found| found.nodes.len() == 1)
     }
 
     /// Sends a request that can be repeated safely, until the node accepts or refuses it.

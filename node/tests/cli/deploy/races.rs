@@ -83,6 +83,22 @@ fn the_outcome_is_unknown_if_the_node_never_answers_again() {
 }
 
 #[test]
+fn in_a_cluster_a_refused_repetition_does_not_prove_that_nothing_was_written() {
+    let (shop, writes) = (Arc::new(super::delivery::two_nodes()), AtomicUsize::new(0));
+    shop.machine.file("other/tax", "1");
+    let other = Arc::downgrade(&shop);
+    let server = proxy(&shop, move |part| {
+        let is_first = part.starts_with(WRITE) && writes.fetch_add(1, Ordering::SeqCst) == 0;
+        if is_first {
+            other.upgrade().unwrap().run("apply other --under shop --yes");
+        }
+        is_first
+    });
+    shop.write([("tax", "7")]);
+    prints(&shop.apply(&format!("--server {server}")).code(7), ["unknown whether", "409"]);
+}
+
+#[test]
 fn of_two_jobs_on_one_node_the_later_one_writes_nothing_and_keeps_no_schema() {
     let shop = Arc::new(Shop::applied());
     shop.machine.file("other/cart", "1");
