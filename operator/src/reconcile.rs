@@ -1,5 +1,6 @@
 //! Reconciles a `KvsCluster`: observes it, and carries out at most one step.
 
+mod claims;
 mod planner;
 mod step;
 mod supporting_objects;
@@ -9,6 +10,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join;
 use kube::ResourceExt as _;
 use kube::api::{Api, Patch, PatchParams};
 use kube::runtime::controller::Action;
@@ -97,8 +99,9 @@ impl<'a> Reconciler<'a> {
         let (active, config_error) = self.active_template(&snapshot);
         let outcome = self.take_step(&snapshot, active.as_ref(), config_error.as_deref()).await;
         let mut access = AccessReport::default();
-        let _unfinished =
-            timeout(ACCESS_TIMEOUT, self.apply_teams(&snapshot, &mut access.teams)).await;
+        let teams = self.apply_teams(&snapshot, &mut access.teams);
+        let claims = async { access.orphans = self.sweep_claims(&snapshot).await };
+        let _unfinished = timeout(ACCESS_TIMEOUT, Box::pin(join(teams, claims))).await;
         let limit = unmet(self.cluster, &access.teams).map_or(Duration::MAX, |_| REQUEUE_ERROR);
         let (plan, problem) = (&outcome.plan, outcome.problem.as_deref());
         let mut status = self.status(&snapshot, active.as_ref(), plan, problem);

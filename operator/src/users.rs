@@ -1,6 +1,7 @@
 //! Controller of `KvsUser`: keeps a user of a cluster in line with the spec, with a token in a Secret.
 
 pub(crate) mod account;
+pub(crate) mod records;
 mod secret;
 
 use std::collections::BTreeSet;
@@ -9,15 +10,16 @@ use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _};
 use kube::api::{Patch, PatchParams};
-use kube::runtime::controller::{Action, Controller};
+use kube::runtime::controller::{Action, Config, Controller};
 use kube::runtime::events::EventType;
-use kube::runtime::reflector::Store;
+use kube::runtime::reflector::{ObjectRef, Store};
 use kube::runtime::watcher;
 use kube::{Api, Error, ResourceExt as _};
-use kvs_operator_core::crd::KvsUser;
+use kvs_operator_core::crd::{KvsCluster, KvsUser};
 use kvs_operator_core::ready::ReadyCondition;
+use kvs_operator_core::user::claims::{self, Sites};
 use kvs_operator_core::user::{
-    self, FINALIZER, ISSUED, OWNERSHIP, ObservedUser, Ownership, Record, UserDecision, UserStep,
+    self, FINALIZER, ISSUED, OWNERSHIP, ObservedUser, Ownership, UserDecision, UserStep,
     Verification,
 };
 use kvs_types::UnixMillis;
@@ -37,9 +39,8 @@ const REQUEUE_SETTLED: Duration = Duration::from_mins(1);
 /// While a user waits for something.
 const REQUEUE_WAITING: Duration = Duration::from_secs(5);
 const REQUEUE_STEP: Duration = Duration::from_millis(100);
-/// After a site has given up a user. If another site does so at the same time, one of them must see the record of the other,
-/// or neither would remove the user's permissions.
-const REQUEUE_REPLICATED: Duration = Duration::from_secs(3);
+/// Users reconciled in parallel. A change of a cluster triggers all of its users, and each reads all groups.
+const CONCURRENCY: u16 = 32;
 
 /// Runs the controller for a namespace, or for all.
 pub fn controller(
@@ -49,11 +50,15 @@ pub fn controller(
     let users = api::<MaybeReadable<KvsUser>>(&ctx.client, namespace);
     let controller = Controller::new(users, watcher::Config::default());
     let all = controller.store();
-    let reconcile = move |user: Arc<KvsUser>, ctx| {
-        let manager = manager_of(&user, &all);
-        reconcile(user, manager, ctx)
+    let affected = move |cluster: MaybeReadable<KvsCluster>| {
+        let found = all.state_filter(|user| matches!((&user.0, &cluster.0), (Ok(user), Ok(cluster)) if user::is_affected_by(user, cluster)));
+        found.into_iter().map(|user| ObjectRef::from_obj(&*user))
     };
+    let all = controller.store();
+    let reconcile = move |user, ctx| reconcile(user, all.clone(), ctx);
     controller
+        .with_config(Config::default().concurrency(CONCURRENCY))
+        .watches(api(&ctx.client, namespace), watcher::Config::default(), affected)
         .run(skip_unreadable(reconcile), for_readable(error_policy), ctx.clone())
         .map(|result| result.map(drop).map_err(|error| error.to_string()))
 }
@@ -69,6 +74,14 @@ fn manager_of(user: &KvsUser, all: &Store<MaybeReadable<KvsUser>>) -> Option<Str
         .clone()
 }
 
+fn is_asked_for(user: &KvsUser, all: &Store<MaybeReadable<KvsUser>>) -> bool {
+    all.state().iter().filter_map(|other| other.0.as_ref().ok()).any(|other| {
+        other.metadata.namespace == user.metadata.namespace
+            && other.spec.cluster == user.spec.cluster
+            && claims::asks_for(other, &user::name(user))
+    })
+}
+
 fn error_policy(user: &KvsUser, error: &Error, ctx: &Context) -> Action {
     if !objects::is_conflict(error) {
         ctx.metrics.count_error("KvsUser", "api");
@@ -79,15 +92,15 @@ fn error_policy(user: &KvsUser, error: &Error, ctx: &Context) -> Action {
 
 async fn reconcile(
     user: Arc<KvsUser>,
-    manager: Option<String>,
+    all: Store<MaybeReadable<KvsUser>>,
     ctx: Arc<Context>,
 ) -> Result<Action, Error> {
-    ctx.timed("KvsUser", Box::pin(UserReconciler { user: &user, manager, ctx: &ctx }.run())).await
+    ctx.timed("KvsUser", Box::pin(UserReconciler { user: &user, all, ctx: &ctx }.run())).await
 }
 
 /// A step failed, or its result is unknown.
 #[derive(Debug, Error)]
-enum UserStepError {
+pub(crate) enum UserStepError {
     #[error(transparent)]
     Kubernetes(#[from] Error),
     #[error("{0}")]
@@ -96,8 +109,7 @@ enum UserStepError {
 
 struct UserReconciler<'a> {
     user: &'a KvsUser,
-    /// See [`ObservedUser::manager`].
-    manager: Option<String>,
+    all: Store<MaybeReadable<KvsUser>>,
     ctx: &'a Context,
 }
 
@@ -159,15 +171,7 @@ impl UserReconciler<'_> {
         missing_groups.retain(|name| groups.iter().all(|group| group.name != *name));
         let mut all_tokens = BTreeSet::new();
         if let Some(account) = &mut account {
-            let member = cluster_handle.snapshot.observed.best_linked();
-            let others = member.into_iter().flat_map(|member| &member.sites.others);
-            let sites = others.map(|other| other.name.clone());
-            let sites: Vec<String> = sites.chain(site.map(|own| own.name.clone())).collect();
-            for record in Record::all(sites) {
-                if account::has_group(&node, &record.group(self.user, account.id)).await? {
-                    account.records.insert(record);
-                }
-            }
+            account.records = records::by_user(groups).remove(&account.id).unwrap_or_default();
             if user::is_deleting(self.user) {
                 all_tokens = account::all_tokens(&node, &name).await?;
             }
@@ -189,9 +193,10 @@ impl UserReconciler<'_> {
             all_tokens,
             missing_groups,
             verification_problem,
-            site: site.map(|site| site.name.clone()),
+            sites: Sites::of(&cluster_handle.cluster, &cluster_handle.snapshot.observed),
             is_owner_site: site.is_none_or(|site| site.owns(owner_site)),
-            manager: self.manager.clone(),
+            manager: manager_of(self.user, &self.all),
+            is_asked_for: is_asked_for(self.user, &self.all),
         };
         Ok(Some(UserSnapshot { cluster_handle, node, observed, token_secret, endpoint }))
     }
@@ -230,10 +235,7 @@ impl UserReconciler<'_> {
                     let note = format!("{}: {step}", user::name(self.user));
                     self.ctx.record_event(self.user, EventType::Normal, "User", note).await;
                 }
-                let tells_sites = matches!(step, UserStep::Unrecord(_))
-                    && user::is_deleting(self.user)
-                    && snapshot.observed.site.is_some();
-                Ok(Action::requeue(if tells_sites { REQUEUE_REPLICATED } else { REQUEUE_STEP }))
+                Ok(Action::requeue(REQUEUE_STEP))
             }
             Err(error) => self.report_error(error).await,
         }
@@ -245,37 +247,31 @@ impl UserReconciler<'_> {
         snapshot: &UserSnapshot<'_>,
     ) -> Result<(), UserStepError> {
         let name = user::name(self.user);
-        let account = snapshot.observed.account.as_ref();
-        let id = account.map(|account| account.id).unwrap_or_default();
+        let cluster = &snapshot.cluster_handle.snapshot;
         match step {
             UserStep::RecordOwnership(mark) => self.record_ownership(mark).await?,
-            UserStep::CreateUser(scopes) => account::create(&snapshot.node, &name, scopes).await?,
+            UserStep::CreateUser => account::create(&snapshot.node, &name, &[]).await?,
             UserStep::SetScopes(scopes) => {
                 account::set_scopes(&snapshot.node, &name, scopes).await?;
             }
             UserStep::LeaveGroup(group) => account::leave(&snapshot.node, &name, group).await?,
             UserStep::JoinGroup(group) => account::join(&snapshot.node, &name, group).await?,
-            UserStep::SetPermissions(scopes, groups) => {
+            UserStep::RestorePermissions(scopes, groups) => {
                 account::set_scopes(&snapshot.node, &name, scopes).await?;
-                for group in account.map_or(&[][..], |account| &account.groups) {
-                    account::leave(&snapshot.node, &name, group).await?;
-                }
                 for group in groups {
                     account::join(&snapshot.node, &name, group).await?;
                 }
             }
-            UserStep::Record(record) => {
-                account::create_group(&snapshot.node, record.group(self.user, id), Vec::new())
-                    .await?;
-            }
-            UserStep::Unrecord(record) => {
-                account::delete_group(&snapshot.node, &record.group(self.user, id)).await?;
+            UserStep::Change(changes) => {
+                if let Some(account) = &snapshot.observed.account {
+                    records::apply(cluster, &snapshot.node, account, changes).await?;
+                }
             }
             UserStep::RecordTokens(issued) => {
                 self.patch(json!({ "annotations": { ISSUED: issued.to_string() } })).await?;
             }
             UserStep::RevokeTokens(ids) => {
-                account::revoke_everywhere(snapshot.cluster_handle, &snapshot.node, ids).await?;
+                account::revoke_everywhere(cluster, &snapshot.node, ids).await?;
             }
             UserStep::IssueToken => self.issue_token(&name, snapshot).await?,
             UserStep::RemoveFinalizer => {}

@@ -34,7 +34,8 @@ use self::pods::RESERVED;
 pub use self::backup::{BackupPhase, KvsBackup, KvsBackupSpec, KvsBackupStatus};
 pub use self::config::NodeConfig;
 pub use self::config_map::{
-    ConfigItem, ConfigSource, KvsConfigMap, KvsConfigMapSpec, KvsConfigMapStatus, ObjectKind,
+    ApplyOptions, ConfigItem, ConfigSource, DeploymentStatus, KvsConfigMap, KvsConfigMapSpec,
+    KvsConfigMapStatus, ObjectKind,
 };
 pub use self::definition::{definition, definitions, missing_fields, text, texts};
 pub use self::hub::Hub;

@@ -6,8 +6,9 @@
 //! It is not in the status, which a restored object may lack.
 //!
 //! A `KvsUser` that is created again has no annotation, and a restored store may have an earlier user of the same
-//! name. So the store has [`Record`]s of the owner, and of the other sites that use the user.
+//! name. So the store has [`Record`]s of all `KvsUser`s that claim the user.
 
+pub mod claims;
 mod deletion;
 mod issued;
 mod record;
@@ -23,12 +24,13 @@ use kvs_types::{Scope, ScopeSet, UnixMillis};
 use serde_json::Value;
 use uuid::Uuid;
 
+use self::claims::{Change, Sites};
 use crate::crd::{KvsCluster, KvsUser, KvsUserStatus};
 use crate::ready::{ReadyCondition, awaiting_owner};
 use crate::status::time;
 
 pub use self::issued::{ISSUED, IssuedTokens};
-pub use self::record::Record;
+pub use self::record::{Claim, Record, Records};
 
 /// Finalizer that keeps a `KvsUser` until the access that it gave has ended.
 pub const FINALIZER: &str = "kvs.kalzu.dev/user";
@@ -55,18 +57,13 @@ pub struct ObservedUser {
     pub missing_groups: Vec<String>,
     /// For a ServiceAccount: why the cluster cannot verify its tokens.
     pub verification_problem: Option<String>,
-    /// The name of this site, if the cluster is one.
-    pub site: Option<String>,
+    pub sites: Sites,
     /// Whether this site creates and changes the user. Other sites only have a token of their own.
     pub is_owner_site: bool,
     /// Another `KvsUser` at this site that sets the user's permissions, see [`is_managed_by`].
     pub manager: Option<String>,
-}
-
-impl ObservedUser {
-    fn used_here(&self) -> Option<Record> {
-        self.site.clone().map(Record::UsedAt)
-    }
+    /// Whether any `KvsUser` at this site [asks for](claims::asks_for) the user.
+    pub is_asked_for: bool,
 }
 
 /// How a cluster is configured to verify the tokens of a `KvsUser`.
@@ -101,22 +98,29 @@ pub fn verification(user: &KvsUser, cluster: &KvsCluster) -> Verification {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Account {
     pub id: Uuid,
+    pub name: String,
     pub scopes: Vec<String>,
     pub groups: Vec<String>,
     /// Its tokens are rejected.
     pub disabled: bool,
     pub created: UnixMillis,
-    pub records: BTreeSet<Record>,
+    pub records: Records,
 }
 
 impl Account {
     fn has(&self, record: &Record) -> bool {
-        self.records.contains(record)
+        self.records.contains_key(record)
     }
 
-    /// Whether a site beside the owner has a `KvsUser` for it.
-    fn is_used_elsewhere(&self) -> bool {
-        self.records.iter().any(|record| matches!(record, Record::UsedAt(_)))
+    /// Whether a `KvsUser` has created it.
+    fn is_managed(&self) -> bool {
+        self.records
+            .keys()
+            .any(|it| it.is_of_owner() || matches!(it, Record::Released | Record::ManagedAt(_)))
+    }
+
+    fn has_owner(&self) -> bool {
+        self.records.keys().any(Record::is_of_owner)
     }
 
     const fn has_permissions(&self) -> bool {
@@ -124,8 +128,17 @@ impl Account {
     }
 
     /// Whether the next `KvsUser` takes it over. If it has permissions that no site needs, a person has done so.
-    fn is_vacant(&self) -> bool {
-        self.has(&Record::Released) && (!self.has_permissions() || self.is_used_elsewhere())
+    fn is_vacant(&self, sites: &Sites) -> bool {
+        let is_used = sites
+            .others
+            .iter()
+            .chain([&sites.own])
+            .any(|site| self.has(&Record::UsedAt(site.clone())));
+        let is_left = |record: &Record| match record {
+            Record::Released => !self.has_permissions() || is_used,
+            other => matches!(other, Record::ManagedAt(_)),
+        };
+        !self.has_owner() && self.records.keys().any(is_left)
     }
 }
 
@@ -182,7 +195,15 @@ pub fn is_managed_by(user: &KvsUser, other: &KvsUser) -> bool {
         && rank(other) < rank(user)
 }
 
-/// Decides what to do if there is no such cluster.
+/// Whether a change of this `KvsCluster` is a reason to reconcile the `KvsUser`. The many steps of an operation are none
+/// while pods serve.
+pub fn is_affected_by(user: &KvsUser, cluster: &KvsCluster) -> bool {
+    user.metadata.namespace == cluster.metadata.namespace
+        && user.spec.cluster == cluster.name_any()
+        && cluster.status.as_ref().is_none_or(|it| it.operation.is_none() || it.ready_replicas == 0)
+}
+
+/// Decides what to do if there is no such cluster. If it returns with its disks, it finds the claim orphaned.
 pub fn without_cluster(user: &KvsUser) -> UserDecision {
     if is_deleting(user) && has_finalizer(user) {
         return UserDecision::Run(UserStep::RemoveFinalizer);
@@ -195,16 +216,18 @@ pub fn without_cluster(user: &KvsUser) -> UserDecision {
 pub fn next(user: &KvsUser, observed: &ObservedUser) -> UserDecision {
     let account = observed.account.as_ref();
     let ours = account.and_then(|account| {
-        let ownership = owner_of(user, account)?;
+        let ownership = owner_of(user, account, &observed.sites)?;
         Some(if observed.is_owner_site { ownership } else { Ownership::Adopted(account.id) })
     });
+    let owns = matches!(ours, Some(Ownership::User(_)));
+    let claim = Claim { site: observed.sites.own.clone(), name: user.name_any(), owns };
     if is_deleting(user) {
-        return match (has_finalizer(user), account.zip(ours)) {
+        return match (has_finalizer(user), ours.and(account)) {
             (false, _) => {
                 UserDecision::Report(ReadyCondition::not_ready("Leaving", "it is being deleted"))
             }
-            (true, Some((account, ours))) => {
-                UserDecision::Run(deletion::next(user, observed, account, ours))
+            (true, Some(account)) => {
+                UserDecision::Run(deletion::next(user, observed, account, &claim))
             }
             (true, None) => UserDecision::Run(UserStep::RemoveFinalizer),
         };
@@ -220,10 +243,10 @@ pub fn next(user: &KvsUser, observed: &ObservedUser) -> UserDecision {
         (_, None, _) if !observed.is_owner_site => leave_to_owner(user, "create the user"),
         (Some(_), None, _) => UserDecision::Report(name_taken(user)),
         (None, _, Some(Ownership::CreatedSince(_))) if has_finalizer(user) => {
-            UserDecision::Run(UserStep::CreateUser(scopes))
+            UserDecision::Run(UserStep::CreateUser)
         }
         (Some(account), _, Some(mark)) if has_finalizer(user) && mark == is => {
-            match update_records(user, observed, account, is) {
+            match update_records(user, observed, account, &claim) {
                 Some(step) => UserDecision::Run(step),
                 None => update_account(user, observed, account, scopes),
             }
@@ -233,12 +256,16 @@ pub fn next(user: &KvsUser, observed: &ObservedUser) -> UserDecision {
 }
 
 /// How the user belongs to this `KvsUser`, if it does: created for it, or taken over by `spec.adopt`.
-fn owner_of(user: &KvsUser, account: &Account) -> Option<Ownership> {
+fn owner_of(user: &KvsUser, account: &Account, sites: &Sites) -> Option<Ownership> {
     let (created, adopted) = (Ownership::User(account.id), Ownership::Adopted(account.id));
     // Earlier operators recorded an adopted user like a created one.
     let is_older = Some(time(account.created)) < user.metadata.creation_timestamp;
+    let is_recorded = account.records.keys().any(|record| {
+        matches!(record, Record::Owned(name) | Record::Claim(Claim { name, owns: true, .. }) if *name == user.name_any())
+    });
     match ownership(user) {
-        _ if account.has(&Record::Owned) || account.is_vacant() => Some(created),
+        // One that adopts leaves the user vacant, or the `KvsUser` that it shared the user with could not return.
+        _ if is_recorded || !user.spec.adopt && account.is_vacant(sites) => Some(created),
         Some(mark) if mark == created && user.spec.adopt && is_older => Some(adopted),
         Some(mark) if mark == created || mark == adopted => Some(mark),
         Some(Ownership::CreatedSince(at)) if account.created >= at => Some(created),
@@ -252,23 +279,27 @@ fn update_records(
     user: &KvsUser,
     observed: &ObservedUser,
     account: &Account,
-    ownership: Ownership,
+    claim: &Claim,
 ) -> Option<UserStep> {
-    let owns = ownership == Ownership::User(account.id);
-    if owns && !account.has(&Record::Owned) {
-        return Some(UserStep::Record(Record::Owned));
+    let mut changes = vec![Change::Record(Record::Claim(claim.clone()))];
+    changes.extend(claim.owns.then(|| Change::Record(Record::Owned(claim.name.clone()))));
+    let is_shared = account.has_owner() || account.is_vacant(&observed.sites);
+    if observed.is_owner_site && !claim.owns && is_shared {
+        changes.push(Change::Record(Record::ManagedAt(claim.site.clone())));
     }
-    if observed.is_owner_site && account.has(&Record::Released) {
-        return Some(UserStep::Unrecord(Record::Released));
+    changes.push(if observed.is_owner_site {
+        Change::Unrecord(Record::Released)
+    } else {
+        Change::Record(Record::UsedAt(claim.site.clone()))
+    });
+    let changes = claims::effective(account, changes);
+    if !changes.is_empty() {
+        return Some(UserStep::Change(changes));
     }
-    match observed.used_here() {
-        Some(here) if !observed.is_owner_site && !account.has(&here) => {
-            return Some(UserStep::Record(here));
-        }
-        Some(here) if observed.is_owner_site && account.has(&here) => {
-            return Some(UserStep::Unrecord(here));
-        }
-        _ => {}
+    // Its role or the name of its site has changed, or the site of that claim was removed.
+    let is_outdated = |other: &&Claim| other.name == claim.name && *other != claim;
+    if let Some(outdated) = observed.sites.claims(&account.records).find(is_outdated) {
+        return Some(UserStep::Change(claims::withdraw(account, &observed.sites, outdated)));
     }
     let issued = IssuedTokens::of(user);
     let token = observed.token.filter(|token| !issued.contains(token.id))?;
@@ -297,7 +328,7 @@ fn update_account(
         differs && observed.manager.is_none() && account.has(&Record::Released)
     };
     if may_restore && !account.has_permissions() && observed.missing_groups.is_empty() {
-        return UserDecision::Run(UserStep::SetPermissions(scopes, user.spec.groups.clone()));
+        return UserDecision::Run(UserStep::RestorePermissions(scopes, user.spec.groups.clone()));
     }
     if !decides && differs {
         // A token is renewed during a partition, but the first one waits for the right permissions.
@@ -438,7 +469,7 @@ pub enum Ownership {
     CreatedSince(UnixMillis),
     /// Created for it, or for an earlier one. Its permissions end with the `KvsUser`.
     User(Uuid),
-    /// Taken over by `spec.adopt`. It keeps its permissions when the `KvsUser` is deleted.
+    /// Taken over by `spec.adopt`. If a person has created it, it keeps its permissions when the `KvsUser` is deleted.
     Adopted(Uuid),
 }
 
@@ -468,15 +499,16 @@ impl FromStr for Ownership {
 pub enum UserStep {
     /// Adds the finalizer, and records the user or the current time.
     RecordOwnership(Ownership),
-    CreateUser(Vec<String>),
+    /// Without scopes, so that no access exists before its claim.
+    CreateUser,
     SetScopes(Vec<String>),
     LeaveGroup(String),
     IssueToken,
     JoinGroup(String),
-    Record(Record),
-    Unrecord(Record),
-    /// Replaces scopes and groups in one step, so that no other site finds only one of them changed.
-    SetPermissions(Vec<String>, Vec<String>),
+    Change(Vec<Change>),
+    /// Gives scopes and groups to a user that has neither. It takes several requests, and if it is interrupted, only the owner
+    /// site completes it: to the others, the result looks like permissions that the owner has narrowed.
+    RestorePermissions(Vec<String>, Vec<String>),
     /// Writes the annotation [`ISSUED`].
     RecordTokens(IssuedTokens),
     RevokeTokens(BTreeSet<Uuid>),
@@ -487,18 +519,14 @@ impl fmt::Display for UserStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::RecordOwnership(_) => f.write_str("record the owner of the user"),
-            Self::CreateUser(_) => f.write_str("create the user"),
+            Self::CreateUser => f.write_str("create the user"),
             Self::SetScopes(scopes) if scopes.is_empty() => f.write_str("remove its scopes"),
             Self::SetScopes(scopes) => write!(f, "set its scopes to {}", scopes.join(", ")),
             Self::LeaveGroup(group) => write!(f, "remove it from group {group}"),
             Self::IssueToken => f.write_str("store a new token in the Secret"),
             Self::JoinGroup(group) => write!(f, "add it to group {group}"),
-            Self::Record(record) => write!(f, "record that {record}"),
-            Self::Unrecord(record) => write!(f, "remove the record that {record}"),
-            Self::SetPermissions(scopes, groups) if scopes.is_empty() && groups.is_empty() => {
-                f.write_str("remove its scopes and groups")
-            }
-            Self::SetPermissions(..) => f.write_str("set its scopes and groups"),
+            Self::Change(changes) => f.write_str(&claims::describe(changes)),
+            Self::RestorePermissions(..) => f.write_str("set its scopes and groups"),
             Self::RecordTokens(_) => f.write_str("record the token"),
             Self::RevokeTokens(_) => f.write_str("revoke its tokens"),
             Self::RemoveFinalizer => f.write_str("remove the finalizer"),

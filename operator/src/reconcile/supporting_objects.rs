@@ -80,6 +80,10 @@ impl Reconciler<'_> {
             outcome.problems.push(problem.clone());
             outcome.missing = Some("pods would not start without an invitation".to_owned());
         }
+        if let Some(problem) = &snapshot.backup_claim_problem {
+            outcome.problems.push(problem.clone());
+            outcome.missing = Some("pods cannot use the claim for backups".to_owned());
+        }
         if snapshot.observed.cluster_file != ClusterFileState::Present {
             return Ok(outcome);
         }

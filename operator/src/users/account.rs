@@ -45,6 +45,10 @@ pub(crate) async fn get(node: &NodeApi<'_>, name: &str) -> Result<Option<user::A
     Ok(node.get(&path("users", name)).await?.map(account))
 }
 
+pub(crate) async fn all(node: &NodeApi<'_>) -> Result<Vec<user::Account>, ApiError> {
+    Ok(node.list("/api/users?limit=1000").await?.into_iter().map(account).collect())
+}
+
 /// Finds a token that a node accepts.
 pub(crate) async fn token(
     cluster_handle: &ClusterHandle,
@@ -68,12 +72,12 @@ pub(super) async fn all_tokens(node: &NodeApi<'_>, name: &str) -> Result<BTreeSe
 
 /// Revokes tokens at one node. The others are told too, in case they are cut off from it, but a fault of theirs stops nothing.
 pub(super) async fn revoke_everywhere(
-    cluster_handle: &ClusterHandle,
+    snapshot: &Snapshot,
     first: &NodeApi<'_>,
     ids: &BTreeSet<Uuid>,
 ) -> Result<(), ApiError> {
     revoke_all(first, ids).await?;
-    for (node, _) in serving(&cluster_handle.snapshot) {
+    for (node, _) in serving(snapshot) {
         if node.id() != first.id()
             && let Err(error) = revoke_all(&node, ids).await
         {
@@ -97,10 +101,6 @@ pub(crate) async fn create(
 ) -> Result<(), ApiError> {
     let wanted = NewAccount { name: name.to_owned(), scopes: scopes.to_vec() };
     node.post::<User>("/api/users", Some(&wanted)).await.map(drop)
-}
-
-pub(super) async fn has_group(node: &NodeApi<'_>, name: &str) -> Result<bool, ApiError> {
-    Ok(node.get::<Group>(&path("groups", name)).await?.is_some())
 }
 
 pub(crate) async fn groups(node: &NodeApi<'_>) -> Result<Vec<Group>, ApiError> {
@@ -132,7 +132,7 @@ pub(crate) async fn empty_group(node: &NodeApi<'_>, name: &str) -> Result<(), Ap
     Ok(())
 }
 
-pub(super) async fn delete_group(node: &NodeApi<'_>, name: &str) -> Result<(), ApiError> {
+pub(crate) async fn delete_group(node: &NodeApi<'_>, name: &str) -> Result<(), ApiError> {
     node.delete(&path("groups", name)).await
 }
 
@@ -174,7 +174,7 @@ fn path(of: &str, name: &str) -> String {
 }
 
 fn account(user: User) -> user::Account {
-    let User { id, scopes, groups, disabled, created, .. } = user;
-    let (created, records) = (UnixMillis(created), BTreeSet::new());
-    user::Account { id, scopes, groups, disabled, created, records }
+    let User { id, name, scopes, groups, disabled, created, .. } = user;
+    let (created, records) = (UnixMillis(created), user::Records::new());
+    user::Account { id, name, scopes, groups, disabled, created, records }
 }

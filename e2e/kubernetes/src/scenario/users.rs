@@ -213,9 +213,53 @@ pub(super) async fn reinstall(testbed: &Testbed, namespace: &str) -> Outcome {
         })
         .await?;
     }
+    delete_in_unlucky_orders(&guarded, &of_pod).await?;
     Ok("a token and a ServiceAccount lose their access with their KvsUsers, and own their keys again when these return, \
-        also under another name"
+        also under another name; a second KvsUser keeps the access; a missed deletion is reported"
         .into())
+}
+
+/// Deletes the first of two `KvsUser`s of a ServiceAccount, and then the second one without its finalizer.
+async fn delete_in_unlucky_orders(guarded: &Guarded, token: &str) -> Result<(), Failure> {
+    let Cluster { testbed, namespace, .. } = &guarded.cluster;
+    let apply = async |name: &str, adopt: bool| {
+        let scopes = ["read:shop", "write:shop"];
+        beside(
+            guarded,
+            name,
+            json!({ "serviceAccount": { "name": "default" }, "scopes": scopes, "adopt": adopt }),
+        )
+        .await?;
+        guarded.wait_for_condition(name, "AsAsked").await
+    };
+    let delete = async |name: &str| {
+        testbed.kubectl(&["-n", namespace, "delete", "kvsuser", name, "--timeout=1m"]).await
+    };
+    apply("pod", false).await?;
+    apply("second", true).await?;
+    delete("pod").await?;
+    guarded.is_for_the_shop(token, "chair").await?;
+
+    // The operator does not put the finalizer back while the spec is invalid.
+    let invalid =
+        json!({ "metadata": { "finalizers": null }, "spec": { "scopes": ["read:a//b"] } });
+    guarded
+        .cluster
+        .of::<KvsUser>()
+        .patch("second", &PatchParams::default(), &Patch::Merge(invalid))
+        .await?;
+    delete("second").await?;
+    guarded.cluster.wait_for_condition("UsersOrphaned", "True", "KvsUser second", NOTICED).await?;
+    guarded.is_for_the_shop(token, "chair").await?;
+    apply("second", true).await?;
+    delete("second").await?;
+    until("the access and its report have ended", NOTICED, async || {
+        let all = guarded.cluster.get().await?.status.unwrap_or_default().conditions;
+        let status = guarded.asks("PUT", "/kv/shop/chair", token).await?;
+        Ok((status == 403 && all.iter().all(|one| one.type_ != "UsersOrphaned")).then_some(()))
+    })
+    .await
+    .map(drop)
 }
 
 /// Deletes all custom resources as `kubectl delete all --all` does, the cluster first, and creates them again.
@@ -258,6 +302,7 @@ pub(super) async fn recreate_resources(testbed: &Testbed, namespace: &str) -> Ou
         Ok((guarded.asks("GET", "/readyz", &first).await? == 200).then_some(()))
     })
     .await?;
+    cluster.wait_for_condition("UsersOrphaned", "True", "KvsUser cart", NOTICED).await?;
     let (_, took) = apply(&first).await?;
     let now = cluster.of::<Secret>().get("mine").await?.uid();
     expect(now == uid, || "the adopted Secret was deleted".into())?;

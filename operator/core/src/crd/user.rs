@@ -115,7 +115,7 @@ pub struct KvsUserSpec {
     pub token: Option<UserToken>,
 
     /// Takes over an existing user with this name. Scopes and groups are replaced. The user keeps them when
-    /// the `KvsUser` is deleted.
+    /// the `KvsUser` is deleted, unless a `KvsUser` has created it.
     #[serde(default)]
     pub adopt: bool,
 

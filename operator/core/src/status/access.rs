@@ -2,15 +2,21 @@
 
 use kvs_types::UnixMillis;
 
-use super::conditions::ConditionStatus::False;
+use super::conditions::ConditionStatus::{False, True};
 use super::conditions::{draft, with_time};
 use super::ready;
 use crate::crd::{KvsCluster, KvsClusterStatus};
 use crate::teams::{self, Outcomes};
 
+const ORPHANED: &str = "UsersOrphaned";
+/// Maximum number of users that the message describes.
+const MAX_DESCRIBED: usize = 5;
+
 #[derive(Clone, Debug, Default)]
 pub struct AccessReport {
     pub teams: Outcomes,
+    /// Describes each user that keeps access without a `KvsUser`. `None` if that could not be checked.
+    pub orphans: Option<Vec<String>>,
 }
 
 impl AccessReport {
@@ -30,6 +36,28 @@ impl AccessReport {
                 now,
             );
             status.message.get_or_insert(why.message);
+        }
+        let message = match &self.orphans {
+            None => before
+                .conditions
+                .iter()
+                .find(|it| it.type_ == ORPHANED)
+                .map(|it| it.message.clone()),
+            Some(all) if all.len() > MAX_DESCRIBED => Some(format!(
+                "{}; and {} more",
+                all[..MAX_DESCRIBED].join("; "),
+                all.len() - MAX_DESCRIBED
+            )),
+            Some(all) => (!all.is_empty()).then(|| all.join("; ")),
+        };
+        if let Some(message) = message {
+            status.conditions.push(with_time(
+                draft(ORPHANED, True, ORPHANED, &message),
+                cluster,
+                &before,
+                now,
+            ));
+            status.message.get_or_insert(message);
         }
     }
 }

@@ -1,5 +1,3 @@
-mod lifecycle;
-
 use serde_json::{Value, json};
 
 use super::*;
@@ -38,6 +36,7 @@ fn account(id: Uuid, created: u64) -> Account {
     let created = UnixMillis(created);
     Account {
         id,
+        name: "cart".into(),
         scopes: Vec::new(),
         groups: Vec::new(),
         disabled: false,
@@ -46,8 +45,17 @@ fn account(id: Uuid, created: u64) -> Account {
     }
 }
 
+/// With the claim of a `KvsUser`, and further records.
+fn claimed(account: Account, name: &str, owns: bool, more: &[Record]) -> Account {
+    let claim = Record::Claim(Claim { site: String::new(), name: name.into(), owns });
+    Account {
+        records: more.iter().cloned().chain([claim]).map(|it| (it, NOW)).collect(),
+        ..account
+    }
+}
+
 fn marked(id: Uuid, created: u64) -> Account {
-    Account { records: [Record::Owned].into(), ..account(id, created) }
+    claimed(account(id, created), "cart", true, &[Record::Owned("cart".into())])
 }
 
 fn observed(account: Option<Account>) -> ObservedUser {
@@ -59,7 +67,8 @@ fn observed(account: Option<Account>) -> ObservedUser {
         all_tokens: BTreeSet::new(),
         missing_groups: Vec::new(),
         verification_problem: None,
-        site: None,
+        sites: Sites::default(),
+        is_asked_for: false,
         is_owner_site: true,
         manager: None,
     }
@@ -75,6 +84,8 @@ fn step(user: &KvsUser, observed: &ObservedUser) -> String {
 
 const MAKE: &str = "create the user";
 const NOTE: &str = "record the owner of the user";
+const WITHDRAW: &str =
+    "record that its access ends with its last claim; record that its KvsUser was deleted";
 const IS: Option<Ownership> = Some(Ownership::User(ID));
 const ADOPTED: Option<Ownership> = Some(Ownership::Adopted(ID));
 const SINCE: Option<Ownership> = Some(Ownership::CreatedSince(UnixMillis(500)));
@@ -87,7 +98,12 @@ fn only_own_users_are_changed() {
         (None, json!({}), None, NOTE),
         (SINCE, json!({}), None, MAKE),
         (SINCE, json!({}), Some(account(ID, 500)), NOTE),
-        (IS, json!({}), Some(account(ID, 500)), "record that this KvsUser owns it"),
+        (
+            IS,
+            json!({}),
+            Some(account(ID, 500)),
+            "record that KvsUser cart claims it; record that KvsUser cart owns it",
+        ),
         (IS, json!({}), Some(marked(ID, 500)), "AsAsked"),
         // A deleted user is recreated.
         (IS, json!({}), None, NOTE),
@@ -99,7 +115,7 @@ fn only_own_users_are_changed() {
         (None, adopt.clone(), Some(account(ID, 400)), NOTE),
         (SINCE, adopt.clone(), Some(account(ID, 400)), NOTE),
         (IS, adopt.clone(), Some(account(OTHER, 400)), NOTE),
-        (ADOPTED, adopt, Some(account(ID, 400)), "AsAsked"),
+        (ADOPTED, adopt, Some(claimed(account(ID, 400), "cart", false, &[])), "AsAsked"),
     ] {
         let (of, is) = (user(mark, spec.clone()), observed(account.clone()));
         assert_eq!(step(&of, &is), does, "{mark:?} {spec} {account:?}");
@@ -124,7 +140,10 @@ fn only_one_of_two_kvs_users_sets_the_permissions_of_their_user() {
         assert!(!is_managed_by(&other, &no_manager), "{no_manager:?}");
     }
 
-    let shared = Account { scopes: vec!["write".to_owned()], ..account(ID, 400) };
+    let shared = Account {
+        scopes: vec!["write".to_owned()],
+        ..claimed(account(ID, 400), "audit", false, &[])
+    };
     let managed = ObservedUser { manager: Some("cart".to_owned()), ..observed(Some(shared)) };
     assert_eq!(step(&other, &managed), "UserTaken");
     assert_eq!(step(&second("write"), &managed), "AsAsked");
@@ -175,7 +194,7 @@ fn removed_finalizer_is_restored() {
 
 #[test]
 fn only_own_user_loses_its_permissions() {
-    let (strip, release) = ("remove its scopes and groups", "remove the finalizer");
+    let (strip, release) = (WITHDRAW, "remove the finalizer");
     let account = |id, created| Account { scopes: vec!["read".into()], ..account(id, created) };
     for (mark, account, does) in [
         (IS, Some(account(ID, 1)), strip),
@@ -216,7 +235,7 @@ fn adopted_user_is_kept_without_its_token() {
         assert_eq!(next(&of, &is), UserDecision::Run(UserStep::RevokeTokens([TOKEN].into())));
     }
     let created = observed(Some(account(ID, 5_000)));
-    assert_eq!(next(&earlier, &created), UserDecision::Run(UserStep::Record(Record::Released)));
+    assert_eq!(step(&earlier, &created), WITHDRAW);
 }
 
 #[test]
@@ -365,6 +384,8 @@ fn unchanged_status_is_equal() {
 #[test]
 fn another_site_than_the_owner_only_manages_its_own_token() {
     const ISSUE: &str = "store a new token in the Secret";
+    let records = [Record::Owned("cart".into()), Record::UsedAt(String::new())];
+    let marked = |id, created| claimed(account(id, created), "cart", false, &records);
     let elsewhere = |account| ObservedUser { is_owner_site: false, ..observed(account) };
     let plain = json!({ "token": { "secretName": "s" } });
     let wider = json!({ "token": { "secretName": "s" }, "scopes": ["read"] });
@@ -389,4 +410,20 @@ fn another_site_than_the_owner_only_manages_its_own_token() {
         next(&leaving(IS), &expiring),
         UserDecision::Run(UserStep::RevokeTokens([TOKEN].into()))
     );
+}
+
+#[test]
+fn a_cluster_triggers_its_users_when_it_stops_serving_or_has_settled() {
+    let operation = json!({ "kind": "Rollout", "step": "", "since": time(NOW) });
+    for (name, status, triggers) in [
+        ("db", json!({ "readyReplicas": 3 }), true),
+        ("db", json!({ "readyReplicas": 0, "operation": operation }), true),
+        ("db", json!({ "readyReplicas": 2, "operation": operation }), false),
+        ("other", json!({}), false),
+    ] {
+        let metadata = json!({ "name": name, "namespace": "shop" });
+        let cluster = json!({ "metadata": metadata, "spec": { "storage": { "size": "1Gi" } }, "status": status });
+        let cluster = serde_json::from_value(cluster).unwrap();
+        assert_eq!(is_affected_by(&user(IS, json!({})), &cluster), triggers, "{name} {status}");
+    }
 }

@@ -17,4 +17,5 @@ mod sites;
 mod stores;
 mod trials;
 mod user_actions;
+mod users;
 mod world;

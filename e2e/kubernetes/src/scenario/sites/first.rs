@@ -46,9 +46,43 @@ pub(in crate::scenario) async fn deletes_user(testbed: &Testbed, namespace: &str
             write_gets(&apply_user(site).await?, 200, "with a KvsUser that was applied again").await?;
         }
         write_gets(&of_fra, 401, "with a token from before").await?;
-        Ok("deleting a KvsUser revokes only the token of its site; applied again at either site, it owns its key".into())
+        declare_group(fra, iad).await?;
+        delete_apart(fra, iad).await?;
+        Ok("deleting a KvsUser revokes only the token of its site; applied again at either site, it owns its key; \
+            deleted at two sites that are apart, its access ends when they meet; only the owner writes groups".into())
     })
     .await
+}
+
+/// The site that joined gets the group first, and has to wait for the other one.
+async fn declare_group(fra: &Cluster, iad: &Cluster) -> Result<(), Failure> {
+    let spec = json!({ "groups": [{ "name": "staff", "scopes": ["read:staff"] }] });
+    iad.change_spec(spec.clone()).await?;
+    iad.wait_for_condition("Ready", "False", "AwaitingOwner", SOON).await?;
+    fra.change_spec(spec).await?;
+    iad.wait_for_condition("Ready", "True", "", SOON).await.map(drop)
+}
+
+/// Each site deletes its `KvsUser` while the other is stopped, so neither knows that it is the last.
+async fn delete_apart(fra: &Cluster, iad: &Cluster) -> Result<(), Failure> {
+    let set_mode = async |site: &Cluster, mode: &str, replicas: i32| {
+        site.change_spec(json!({ "mode": mode })).await?;
+        site.wait_until_settled(replicas, WITHIN).await
+    };
+    let has_scopes =
+        async || Ok::<_, Failure>(iad.kvs(&["user", "show", "cart"]).await?.contains("write:shop"));
+    set_mode(iad, "Hibernated", 0).await?;
+    // Well before the regular reconciliation of a `KvsUser`, which comes after a minute.
+    kubectl(iad, &["wait", "--for=condition=Ready=false", "kvsuser/cart", "--timeout=10s"]).await?;
+    delete_user(fra).await?;
+    set_mode(fra, "Hibernated", 0).await?;
+    set_mode(iad, "Running", 1).await?;
+    delete_user(iad).await?;
+    expect(has_scopes().await?, || "the claim of the stopped site was ignored".into())?;
+    set_mode(fra, "Running", 1).await?;
+    until("the user has lost its scopes", WITHIN, async || Ok((!has_scopes().await?).then_some(())))
+        .await
+        .map(drop)
 }
 
 /// Returns its token.

@@ -105,3 +105,23 @@ fn a_cluster_is_ready_only_with_its_groups() {
     access.teams.insert(waiting.declared[0].clone(), Ok(()));
     assert_eq!(condition(&with(&cluster, &access, 0), "Ready").0, "True");
 }
+
+#[test]
+fn orphaned_users_are_a_warning_until_a_check_finds_none() {
+    let mut cluster = cluster();
+    for (orphans, message, events) in [
+        (Some(vec!["cart".into()]), Some("cart"), 1),
+        (None, Some("cart"), 0),
+        (Some(Vec::new()), None, 0),
+    ] {
+        let mut new = status(&input(&cluster, &serving(), &Plan::default()));
+        AccessReport { orphans, ..AccessReport::default() }.add_to(
+            &mut new,
+            &cluster,
+            UnixMillis(0),
+        );
+        let before = cluster.status.replace(new.clone()).unwrap_or_default();
+        assert_eq!((new.message.as_deref(), warnings(&before, &new).len()), (message, events));
+        assert_eq!(condition(&new, "Ready").0, "True");
+    }
+}
