@@ -1,11 +1,16 @@
 //! Controller of `KvsConfigMap`: keeps a `ConfigMap` or Secret equal to keys of a cluster, or the keys equal to
 //! the object.
 
+mod access;
 mod connections;
 mod copies;
+mod deployment;
+mod entries;
+mod files;
 mod pods;
 mod tls;
 mod values;
+pub mod worker;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,15 +23,16 @@ use kube::runtime::controller::{Action, Controller};
 use kube::runtime::events::EventType;
 use kube::runtime::watcher;
 use kube::{Error, ResourceExt as _};
-use kvs_client::{Client, ClientError};
-use kvs_operator_core::config_map::{self, Copied, Data, ObjectStep, Store, Values};
-use kvs_operator_core::crd::{ConfigSource, KvsConfigMap, ObjectKind, Site};
+use kvs_client::{ClientError, ErrorCode};
+use kvs_operator_core::config_map::{self, Copied, Deployed, ObjectStep, Store, Values};
+use kvs_operator_core::crd::{ConfigSource, KvsConfigMap, ObjectKind};
 use kvs_operator_core::names::MANAGER;
 use kvs_operator_core::ready::ReadyCondition;
 use serde_json::{Value, json};
 use thiserror::Error;
 
-use self::connections::Connections;
+use self::connections::{Connections, Source};
+use self::files::Applier;
 use crate::api_error::{describe, error_chain, is_permanent, is_reportable, is_too_large};
 use crate::context::{self, Context};
 use crate::lease_guard::LeaseExpired;
@@ -40,6 +46,9 @@ const REQUEUE_WAITING: Duration = Duration::from_secs(5);
 /// After a permanent error of the API server, such as a policy.
 const REQUEUE_REFUSED: Duration = Duration::from_mins(1);
 
+/// The reason after a failure that needs no person, unlike `Refused`.
+const RETRYING: &str = "Retrying";
+
 /// Runs the controller for a namespace, or for all.
 pub fn controller(
     namespace: &str,
@@ -49,7 +58,8 @@ pub fn controller(
     let all = api::<MaybeReadable<KvsConfigMap>>(&ctx.client, namespace);
     let controller = Controller::new(all, watcher::Config::default());
     let (connections, changed) = Connections::new(controller.store());
-    let reconcile = move |map, ctx| reconcile(map, ctx, connections.clone());
+    let applier = Arc::new(Applier::new());
+    let reconcile = move |map, ctx| reconcile(map, ctx, connections.clone(), applier.clone());
     controller
         .owns(api::<ConfigMap>(&ctx.client, namespace), ours)
         .reconcile_on(changed)
@@ -69,12 +79,21 @@ async fn reconcile(
     map: Arc<KvsConfigMap>,
     ctx: Arc<Context>,
     connections: Arc<Connections>,
+    applier: Arc<Applier>,
 ) -> Result<Action, Error> {
     if map.metadata.deletion_timestamp.is_some() {
         return Ok(Action::await_change());
     }
-    let reconciler = ConfigMapReconciler { map: &map, ctx: &ctx, connections: &connections };
+    let reconciler =
+        ConfigMapReconciler { map: &map, ctx: &ctx, connections: &connections, applier: &applier };
     ctx.timed("KvsConfigMap", Box::pin(reconciler.run())).await
+}
+
+/// Object and keys are equal.
+struct Synced {
+    ready: ReadyCondition,
+    copied: Copied,
+    deployed: Deployed,
 }
 
 /// Why object and keys may differ.
@@ -100,12 +119,15 @@ struct ConfigMapReconciler<'a> {
     map: &'a KvsConfigMap,
     ctx: &'a Context,
     connections: &'a Connections,
+    applier: &'a Applier,
 }
 
 impl ConfigMapReconciler<'_> {
     async fn run(&self) -> Result<Action, Error> {
-        let (ready, copied, again) = match self.sync().await {
-            Ok((ready, copied)) => (ready, Some(copied), self.requeue_settled()),
+        let (ready, synced, again) = match self.sync().await {
+            Ok(Synced { ready, copied, deployed }) => {
+                (ready, Some((copied, deployed)), self.requeue_settled())
+            }
             Err(SyncError::NotReady(ready)) => (ready, None, REQUEUE_WAITING),
             Err(SyncError::Node(error)) => {
                 self.connections.report(self.map, &error).await;
@@ -118,7 +140,7 @@ impl ConfigMapReconciler<'_> {
             Err(SyncError::Kubernetes(error)) => return Err(error),
             Err(SyncError::LeaseExpired(_)) => return Ok(Action::requeue(REQUEUE_WAITING)),
         };
-        let status = config_map::status(self.map, &ready, copied, context::now());
+        let status = config_map::deployed_status(self.map, &ready, synced, context::now());
         if self.map.status.as_ref() != Some(&status) {
             objects::write_status(self.ctx, self.map, &status).await?;
         }
@@ -133,17 +155,12 @@ impl ConfigMapReconciler<'_> {
         }
     }
 
-    async fn sync(&self) -> Result<(ReadyCondition, Copied), SyncError> {
+    async fn sync(&self) -> Result<Synced, SyncError> {
         config_map::check_prefix(self.map)?;
         let live = self.released_object().await?;
         let source = self.connections.source(self.ctx, self.map).await?;
-        if self.map.spec.source == ConfigSource::ConfigMap {
-            // Writes are decided by what the node has now, with the last ones of the operator.
-            let client = source.client().with_optional_session();
-            let keys = source.copies.read(&client, self.map).await?;
-            let copied =
-                self.update_keys(&client, source.site.as_ref(), &keys.values, live).await?;
-            return Ok((copied.ready(self.map), copied));
+        if self.map.spec.source != ConfigSource::Cluster {
+            return self.update_keys(&source, live).await;
         }
         let (mut keys, current) = source.current(self.map).await?;
         if let Some(live) = &live {
@@ -167,7 +184,7 @@ impl ConfigMapReconciler<'_> {
         match &current.newer_than_node {
             Some(key) => Err(newer_than_node(self.map, key).into()),
             None if !current.is_whole => Err(batch_unproven(self.map).into()),
-            None => Ok((ready, copied)),
+            None => Ok(Synced { ready, copied, deployed: Deployed::default() }),
         }
     }
 
@@ -205,28 +222,22 @@ impl ConfigMapReconciler<'_> {
         Ok(Copied { keys: data.len(), changed })
     }
 
-    async fn update_keys(
-        &self,
-        client: &Client,
-        site: Option<&Site>,
-        values: &Values,
-        live: Option<Value>,
-    ) -> Result<Copied, SyncError> {
-        let kind = self.map.spec.kind;
+    async fn update_keys(&self, source: &Source, live: Option<Value>) -> Result<Synced, SyncError> {
         let object = live.ok_or_else(|| {
-            let (kind, name) = (kind.name(), config_map::object_name(self.map));
+            let (kind, name) = (self.map.spec.kind.name(), config_map::object_name(self.map));
             let text =
                 format!("there is no {kind} {name} in this namespace; the keys stay as they are");
             ReadyCondition::not_ready("ObjectAbsent", text)
         })?;
-        let data: Data = config_map::data_of(kind, &object);
-        let changes = config_map::key_changes_at(site, self.map, &data, values)?;
-        let changed = !(changes.put.is_empty() && changes.delete.is_empty());
-        if changed {
-            values::write(client, &self.ctx.guard, changes).await?;
+        let synced = if self.map.spec.source == ConfigSource::Files {
+            Box::pin(self.applier.sync(self.ctx, self.map, source, &object)).await?
+        } else {
+            Box::pin(entries::sync(&self.ctx.guard, self.map, source, &object)).await?
+        };
+        if synced.copied.changed {
             self.ctx.metrics.count_step("ConfigMap");
         }
-        Ok(Copied { keys: data.len(), changed })
+        Ok(synced)
     }
 
     /// The live object. A `ConfigMap` is read by a list, the operator's right for them.
@@ -284,14 +295,27 @@ fn batch_unproven(map: &KvsConfigMap) -> ReadyCondition {
 fn refused(map: &KvsConfigMap, error: &Error) -> ReadyCondition {
     if is_too_large(error) {
         config_map::refused_as_too_large(map, &describe(error))
-    } else {
+    } else if is_permanent(error) || map.spec.source == ConfigSource::Cluster {
         ReadyCondition::not_ready("Refused", describe(error))
+    } else {
+        ReadyCondition::not_ready(RETRYING, describe(error))
     }
 }
 
 /// Condition after a failed request to a node.
 fn unavailable(cluster: &str, error: &ClientError) -> ReadyCondition {
+    use ErrorCode::{Contended, DeploymentOvertaken, ScopeMissing, TooManyRequests};
     match error.problem() {
+        // A node may not yet have the token or the scopes that another one has given to the operator.
+        Some(problem)
+            if problem.status == 401
+                || matches!(
+                    problem.code(),
+                    ScopeMissing | Contended | DeploymentOvertaken | TooManyRequests
+                ) =>
+        {
+            ReadyCondition::not_ready(RETRYING, format!("{cluster}: {error}"))
+        }
         Some(problem) if problem.status < 500 => {
             ReadyCondition::not_ready("Refused", format!("{cluster}: {error}"))
         }
@@ -356,8 +380,12 @@ mod tests {
             });
             let map: KvsConfigMap = serde_json::from_value(map).unwrap();
             let (connections, _changed) = Connections::new(reflector::store().0);
-            let reconciler =
-                ConfigMapReconciler { map: &map, ctx: &ctx, connections: &connections };
+            let reconciler = ConfigMapReconciler {
+                map: &map,
+                ctx: &ctx,
+                connections: &connections,
+                applier: &Applier::new(),
+            };
             let object = reconciler.object().await.unwrap().unwrap();
             let data = config_map::data_of(map.spec.kind, &object);
             assert_eq!(data, [("a".to_owned(), b"1".to_vec())].into());

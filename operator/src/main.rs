@@ -4,6 +4,7 @@ use std::io::{self, IsTerminal as _, Write as _};
 use std::process::ExitCode;
 
 use clap::Parser as _;
+use kvs_operator::config_maps::worker;
 use kvs_operator::run::run;
 use kvs_operator::settings::Settings;
 use kvs_system::logging::Relay;
@@ -17,11 +18,14 @@ use tracing_subscriber::fmt::writer::BoxMakeWriter;
 const _: Option<&str> = option_env!("KVS_LINK_FLAGS");
 
 fn main() -> ExitCode {
+    // Fails only if the same provider is installed already.
+    let _ = aws_lc_rs::default_provider().install_default();
+    if std::env::args_os().nth(1).is_some_and(|first| first == worker::COMMAND) {
+        return worker::main();
+    }
     let settings = Settings::parse();
     let relay = Relay::start(|line| io::stderr().write_all(line)).ok();
     log(&settings, relay.clone());
-    // Fails only if the same provider is installed already.
-    let _ = aws_lc_rs::default_provider().install_default();
     let code = match start(settings) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

@@ -10,6 +10,7 @@ configs:
       -- The reasons that pass when another object, node or site is ready.
       local waiting = {
         ClusterAbsent = true, ClusterUnreachable = true, AwaitingOwner = true, NoKeys = true, BatchUnproven = true,
+        Retrying = true,
       }
 
       if obj.kind == "KvsBackup" then
@@ -41,8 +42,8 @@ configs:
           -- These are about groups and quotas. All other failures set the condition Degraded.
           return reason == "Refused" or reason == "InvalidScope"
         end
-        -- With this source, failures set the condition Stalled.
-        return obj.spec.source ~= "configMap" and not waiting[reason]
+        -- If the object is the source, failures set the condition Stalled.
+        return obj.spec.source ~= "configMap" and obj.spec.source ~= "files" and not waiting[reason]
       end
 
       local ready = conditions.Ready

@@ -3658,7 +3658,7 @@ spec:
                 default: false
                 description: |-
                   Takes over an existing user with this name. Scopes and groups are replaced. The user keeps them when
-                  the `KvsUser` is deleted.
+                  the `KvsUser` is deleted, unless a `KvsUser` has created it.
                 type: boolean
               cluster:
                 description: Name of the `KvsCluster` in this namespace.

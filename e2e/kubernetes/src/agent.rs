@@ -1,5 +1,6 @@
 //! Runs in a pod: receives commands over HTTP, puts load on a cluster like an application, and checks the data.
 
+mod binding;
 mod check;
 mod sessions;
 mod traffic;
@@ -21,6 +22,7 @@ use serde::de::DeserializeOwned;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Mutex;
 
+use self::binding::Binding;
 use self::traffic::Traffic;
 use crate::failure::Failure;
 use crate::load::{Answer, Ask, Check, Order};
@@ -33,6 +35,7 @@ struct Agent {
     ledger: Arc<Ledger>,
     traffic: Mutex<Option<Traffic>>,
     sessions: Mutex<Option<Sessions>>,
+    binding: Mutex<Binding>,
 }
 
 type Answered = (StatusCode, String);
@@ -44,6 +47,7 @@ pub(crate) async fn serve(listen: SocketAddr) -> Result<(), Failure> {
         ledger: Arc::new(Ledger::new(Seed(0))),
         traffic: Mutex::default(),
         sessions: Mutex::default(),
+        binding: Mutex::default(),
     });
     let routes = Router::new()
         .route("/livez", get(|| async { "ok" }))
@@ -52,6 +56,8 @@ pub(crate) async fn serve(listen: SocketAddr) -> Result<(), Failure> {
         .route("/report", get(report))
         .route("/sessions/start", post(start_sessions))
         .route("/sessions/stop", post(stop_sessions))
+        .route("/binding/start", post(start_binding))
+        .route("/binding/states", post(bound_states))
         .route("/check", post(check))
         .route("/ask", post(ask))
         .with_state(agent);
@@ -120,6 +126,17 @@ async fn stop_sessions(State(agent): State<Arc<Agent>>) -> Answered {
         Some(sessions) => json(&sessions.finish(3 * REQUEST_TIMEOUT).await),
         None => (StatusCode::CONFLICT, "no clients with sessions are running".into()),
     }
+}
+
+async fn start_binding(State(agent): State<Arc<Agent>>, body: Bytes) -> Result<Answered, Answered> {
+    let binding = Binding::begin(&read(&body)?).await;
+    *agent.binding.lock().await =
+        binding.map_err(|error| (StatusCode::BAD_GATEWAY, error.to_string()))?;
+    Ok((StatusCode::OK, "{}".into()))
+}
+
+async fn bound_states(State(agent): State<Arc<Agent>>) -> Answered {
+    json(&*agent.binding.lock().await.states.lock().await)
 }
 
 async fn check(State(agent): State<Arc<Agent>>, body: Bytes) -> Result<Answered, Answered> {

@@ -37,6 +37,14 @@ pub(crate) struct Report {
     pub(crate) longest: u64,
 }
 
+/// What an application binds.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct BindOrder {
+    pub(crate) url: String,
+    pub(crate) token: String,
+    pub(crate) prefix: String,
+}
+
 /// Where clients with sessions write, and watchers watch.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct SessionOrder {

@@ -7,6 +7,7 @@ mod broken;
 mod config_map;
 mod copied;
 mod create;
+mod deployments;
 mod disaster;
 mod drain;
 mod edges;

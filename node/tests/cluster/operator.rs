@@ -160,6 +160,12 @@ async fn the_operator_can_manage_users_tokens_and_backups_but_not_read_keys() {
     assert_eq!((status, body), (204, Value::Null));
     assert!(ann_client.whoami().await.is_err());
 
+    let limits = Some(json!({ "max_keys": 5 }));
+    assert_eq!(relay(&node, "PUT", "/kv/home/_quota", limits).await.unwrap().0, 204);
+    let (_, quotas) = relay(&node, "GET", "/kv/_quota", None).await.unwrap();
+    assert_eq!(quotas["items"][0]["max_keys"], 5);
+    assert_eq!(relay(&node, "DELETE", "/kv/home/_quota", None).await.unwrap().0, 204);
+
     let (status, started) = relay(&node, "POST", "/api/backups", None).await.unwrap();
     assert_eq!(status, 202);
     let BackupStarted { name } = serde_json::from_value(started).unwrap();

@@ -5,6 +5,7 @@
 //! the object may be the last copy.
 
 mod object;
+mod status;
 mod timestamps;
 
 #[cfg(test)]
@@ -13,13 +14,13 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use kvs_types::{Key, ScopeSet, UnixMillis};
+use kvs_types::{Key, ScopeSet};
 
-use crate::crd::{ConfigItem, ConfigSource, KvsConfigMap, KvsConfigMapStatus, ObjectKind, Site};
+use crate::crd::{ConfigItem, ConfigSource, KvsConfigMap, ObjectKind, Site};
 use crate::ready::{ReadyCondition, awaiting_owner};
-use crate::status::time;
 
 pub use self::object::{HASH, ObjectStep, Store, check_type, data_of, next, release};
+pub use self::status::{Deployed, deployed_status, status};
 pub use self::timestamps::{Position, Timestamps};
 
 /// User of a cluster that can access the prefixes of its `KvsConfigMap`s and nothing else. Each site has its own.
@@ -64,7 +65,7 @@ pub fn scopes<'a>(maps: impl IntoIterator<Item = &'a KvsConfigMap>) -> Vec<Strin
         if Key::client(&spec.prefix).is_err() {
             continue;
         }
-        let writes = if spec.source == ConfigSource::ConfigMap { WRITE } else { &[] };
+        let writes = if spec.source == ConfigSource::Cluster { &[] } else { WRITE };
         for right in READ.iter().chain(writes) {
             all.insert(format!("{right}:{}", spec.prefix));
             wide.insert((*right).to_owned());
@@ -85,7 +86,7 @@ pub fn poll_interval(objects: usize) -> Duration {
 /// Whether the object has to be polled.
 pub fn is_polled(map: &KvsConfigMap) -> bool {
     map.spec.kind == ObjectKind::Secret
-        || map.spec.source == ConfigSource::ConfigMap
+        || map.spec.source != ConfigSource::Cluster
         || map.spec.adopt
 }
 
@@ -176,6 +177,24 @@ pub struct KeyChanges {
     pub delete: Vec<String>,
 }
 
+/// Whether existing keys below the prefix may be replaced and deleted.
+pub fn owns_keys(map: &KvsConfigMap) -> bool {
+    map.spec.adopt || map.status.as_ref().is_some_and(|status| status.last_change.is_some())
+}
+
+/// Only one site writes, since sites with different objects would overwrite each other forever.
+pub fn is_written_at(site: Option<&Site>, map: &KvsConfigMap) -> bool {
+    site.is_none_or(|site| site.owns(map.spec.owner_site.as_deref()))
+}
+
+/// The condition at any other site, while the keys differ from its object.
+pub fn written_elsewhere(map: &KvsConfigMap) -> ReadyCondition {
+    awaiting_owner(
+        map.spec.owner_site.as_deref(),
+        "write the keys, which differ from the object here",
+    )
+}
+
 /// What has to change below the prefix. The first time, keys must not exist yet, unless `spec.adopt` is set.
 pub fn key_changes(
     map: &KvsConfigMap,
@@ -186,8 +205,7 @@ pub fn key_changes(
     let obsolete: Vec<&String> = values.keys().filter(|key| !wanted.contains_key(*key)).collect();
     let changed = wanted.iter().filter(|(key, value)| values.get(*key) != Some(*value));
     let changed: Vec<(&String, &Vec<u8>)> = changed.collect();
-    let is_new = map.status.as_ref().is_none_or(|status| status.last_change.is_none());
-    if is_new && !map.spec.adopt {
+    if !owns_keys(map) {
         let replaced = changed.iter().map(|(key, _)| *key).filter(|key| values.contains_key(*key));
         let foreign: Vec<&String> = obsolete.iter().copied().chain(replaced).collect();
         if !foreign.is_empty() {
@@ -201,24 +219,24 @@ pub fn key_changes(
     })
 }
 
-/// The same at a site. Only the owner writes, since sites with different objects would overwrite each other forever.
+/// The same at a site.
 pub fn key_changes_at(
     site: Option<&Site>,
     map: &KvsConfigMap,
     data: &Data,
     values: &Values,
 ) -> Result<KeyChanges, ReadyCondition> {
-    let owner = map.spec.owner_site.as_deref();
-    if site.is_none_or(|site| site.owns(owner)) {
+    if is_written_at(site, map) {
         key_changes(map, data, values)
     } else if wanted_values(map, data)? == *values {
         Ok(KeyChanges::default())
     } else {
-        Err(awaiting_owner(owner, "write the keys, which differ from the object here"))
+        Err(written_elsewhere(map))
     }
 }
 
-fn keys_taken(map: &KvsConfigMap, foreign: &[&String]) -> ReadyCondition {
+/// The condition while these keys would be replaced or deleted, although they are not its own.
+pub fn keys_taken(map: &KvsConfigMap, foreign: &[&String]) -> ReadyCondition {
     let text = format!(
         "below {} there are keys of others: {}; choose another prefix, or set spec.adopt to replace \
          everything there",
@@ -234,7 +252,21 @@ fn listed(names: &[&String]) -> String {
     format!("{}{more}", first.join(", "))
 }
 
-fn wanted_values(map: &KvsConfigMap, data: &Data) -> Result<Values, ReadyCondition> {
+/// The files of `source: files`, by their paths within their folder.
+pub fn files(map: &KvsConfigMap, data: &Data) -> Result<Values, ReadyCondition> {
+    let files = selected(map, data)?;
+    let is_outside = |path: &&String| path.split('/').any(|name| ["", ".", ".."].contains(&name));
+    match files.keys().find(is_outside) {
+        Some(path) => Err(ReadyCondition::not_ready(
+            "InvalidName",
+            format!("spec.items: {path} is no path within a folder"),
+        )),
+        None => Ok(files),
+    }
+}
+
+/// The entries of the object by their keys in `spec.items`, or else all by their names.
+fn selected(map: &KvsConfigMap, data: &Data) -> Result<Values, ReadyCondition> {
     let items = &map.spec.items;
     let mut values = if items.is_empty() { data.clone() } else { Values::new() };
     for ConfigItem { key, name } in items {
@@ -248,6 +280,11 @@ fn wanted_values(map: &KvsConfigMap, data: &Data) -> Result<Values, ReadyConditi
             return Err(ReadyCondition::not_ready("NamesCollide", text));
         }
     }
+    Ok(values)
+}
+
+fn wanted_values(map: &KvsConfigMap, data: &Data) -> Result<Values, ReadyCondition> {
+    let values = selected(map, data)?;
     for key in values.keys() {
         let whole = format!("{}/{key}", map.spec.prefix);
         if let Err(error) = Key::client(&whole) {
@@ -289,24 +326,4 @@ pub fn exposure(map: &KvsConfigMap, values: &Values) -> Option<String> {
 fn no_keys(map: &KvsConfigMap) -> ReadyCondition {
     let (cluster, prefix) = (&map.spec.cluster, &map.spec.prefix);
     ReadyCondition::not_ready("NoKeys", format!("{cluster} has no keys below {prefix}"))
-}
-
-/// Equals the previous status if nothing changed.
-pub fn status(
-    map: &KvsConfigMap,
-    ready: &ReadyCondition,
-    copied: Option<Copied>,
-    now: UnixMillis,
-) -> KvsConfigMapStatus {
-    let before = map.status.clone().unwrap_or_default();
-    let generation = map.metadata.generation;
-    let changed = copied.is_some_and(|copied| copied.changed || before.last_change.is_none());
-    let keys = copied.map(|copied| i32::try_from(copied.keys).unwrap_or(i32::MAX));
-    KvsConfigMapStatus {
-        conditions: vec![ready.condition(&before.conditions, generation, now)],
-        observed_generation: generation,
-        message: ready.status_message(),
-        keys: keys.or(before.keys),
-        last_change: if changed { Some(time(now)) } else { before.last_change },
-    }
 }

@@ -140,8 +140,7 @@ fn unsupported_size(desired: &DesiredState, _: &ObservedState) -> Option<Notice>
 }
 
 fn may_start_empty(desired: &DesiredState, observed: &ObservedState) -> Option<Notice> {
-    let is_safe =
-        desired.join_only || desired.names.joined_site.is_some() || desired.backup.is_some();
+    let is_safe = desired.join_only || desired.names.joined_site.is_some();
     (observed.store == StoreState::Shared && !is_safe).then_some(Notice::MayStartEmpty)
 }
 
@@ -240,8 +239,8 @@ impl fmt::Display for Notice {
                 "clusters with more than {MAX_SUPPORTED_REPLICAS} nodes are not tested: lower spec.replicas"
             ),
             Self::MayStartEmpty => f.write_str(
-                "if this site is lost, its manifest would start an empty store instead of copying the data of another \
-                 site: set spec.config.join_only to true, which restarts no pod",
+                "if this site is lost, its manifest would start an empty or restored store instead of copying the data of \
+                 another site: set spec.config.join_only to true, which restarts no pod",
             ),
         }
     }

@@ -31,8 +31,19 @@ impl ReadyCondition {
         generation: Option<i64>,
         now: UnixMillis,
     ) -> Condition {
+        self.condition_of_type(READY, before, generation, now)
+    }
+
+    /// The same as a condition other than `Ready`.
+    pub(crate) fn condition_of_type(
+        &self,
+        kind: &str,
+        before: &[Condition],
+        generation: Option<i64>,
+        now: UnixMillis,
+    ) -> Condition {
         let status = if self.ready { "True" } else { "False" };
-        let same = |was: &&Condition| was.type_ == READY && was.status == status;
+        let same = |was: &&Condition| was.type_ == kind && was.status == status;
         let since = before.iter().find(same).map(|was| was.last_transition_time.clone());
         Condition {
             last_transition_time: since.unwrap_or_else(|| time(now)),
@@ -40,7 +51,7 @@ impl ReadyCondition {
             observed_generation: generation,
             reason: self.reason.to_owned(),
             status: status.to_owned(),
-            type_: READY.to_owned(),
+            type_: kind.to_owned(),
         }
     }
 

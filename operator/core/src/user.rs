@@ -354,7 +354,7 @@ fn update_account(
     }
     if let Some(group) = observed.missing_groups.first() {
         let message = format!("there is no group {group}; add it to spec.groups of the KvsCluster");
-        return UserDecision::Report(ReadyCondition::not_ready("Refused", message));
+        return UserDecision::Report(ReadyCondition::not_ready("GroupAbsent", message));
     }
     UserDecision::Report(ready_condition(user, observed, account))
 }

@@ -26,7 +26,7 @@ use super::pods::{self, Pods};
 use super::values::Keys;
 use crate::context::Context;
 use crate::nodes::{AUTH_DISABLED, ApiError, NodeApi};
-use crate::observe::{ClusterHandle, find_cluster};
+use crate::observe::ClusterHandle;
 use crate::run::MaybeReadable;
 use crate::users::account;
 
@@ -86,6 +86,7 @@ struct Connection {
 pub(super) struct Source {
     /// It has the rights that all of them need, and is replaced when the stream leaves a node that is cut off.
     client: watch::Receiver<Client>,
+    pub(super) token: Option<String>,
     pub(super) store: config_map::Store,
     pub(super) site: Option<Site>,
     pub(super) copies: Arc<Copies>,
@@ -203,23 +204,22 @@ impl Connections {
         last: Option<Source>,
     ) -> Result<Connection, SyncError> {
         let ClusterName { namespace, name } = cluster;
-        let found = find_cluster(ctx, namespace, name).await?;
-        let exists = |found: &ClusterHandle| found.cluster.metadata.deletion_timestamp.is_none();
-        let found = found.filter(exists).ok_or_else(|| {
-            let text = format!("there is no KvsCluster {name} in this namespace");
-            ReadyCondition::not_ready("ClusterAbsent", text)
-        })?;
-        let issuer = pods::issuer(&found.snapshot.observed.members);
-        let node = issuer.and_then(|ordinal| found.api(ordinal)).ok_or_else(|| {
-            ReadyCondition::not_ready("ClusterUnreachable", format!("no node of {name} answers"))
-        })?;
+        let found = pods::cluster(ctx, namespace, name).await?;
+        let node = pods::best_node(&found)?;
         let (user, site) = (found.names.at_site(USER), found.cluster.spec.site.clone());
         let token = authenticate(&node, &user, &scopes).await.map_err(|error| {
-            let reason = if error.problem().is_some() { "Refused" } else { "ClusterUnreachable" };
+            let is_refused = error.problem().is_some_and(|problem| problem.status < 500);
+            let reason = if is_refused { "Refused" } else { "ClusterUnreachable" };
             ReadyCondition::not_ready(reason, format!("{name}: {error}"))
         })?;
         let (namespace, issuer) = (namespace.clone(), node.id());
-        let pods = Pods { ctx: ctx.clone(), namespace, cluster: name.clone(), issuer, token };
+        let pods = Pods {
+            ctx: ctx.clone(),
+            namespace,
+            cluster: name.clone(),
+            issuer,
+            token: token.clone(),
+        };
         let first = pods.endpoint(&found, &node).await?;
         let mut client = first.client.clone();
         let store = store(&found, node.id());
@@ -243,7 +243,7 @@ impl Connections {
         let mut tasks = JoinSet::new();
         tasks.spawn(follower.run(follow));
         Ok(Connection {
-            source: Source { client, store, site, copies, end },
+            source: Source { client, token, store, site, copies, end },
             scopes,
             _tasks: tasks,
         })
@@ -524,6 +524,7 @@ mod tests {
         end.cancel();
         let source = Source {
             client: watch::channel(client(FIRST)).1,
+            token: None,
             store: config_map::Store {
                 node: Uuid::nil(),
                 members: [].into(),

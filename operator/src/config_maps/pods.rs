@@ -1,29 +1,19 @@
-//! Discovers the nodes that the `KvsConfigMap`s of a cluster can read, and creates their clients.
+//! Discovers the nodes that the `KvsConfigMap`s of a cluster can read.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
-use std::time::Duration;
 
 use futures_util::future::{BoxFuture, TryFutureExt as _};
-use k8s_openapi::api::core::v1::Secret;
-use kube::Api;
-use kvs_client::{Client, Endpoint, Endpoints, http_client};
-use kvs_operator_core::crd::TlsMode;
-use kvs_operator_core::names::CLIENT_PORT;
+use kube::ResourceExt as _;
+use kvs_client::{Endpoint, Endpoints};
 use kvs_operator_core::observed::{ObservedMember, Ordinal};
 use kvs_operator_core::ready::ReadyCondition;
-use reqwest::redirect::Policy;
-use rustls::ClientConfig;
 use uuid::Uuid;
 
-use super::{SyncError, tls};
+use super::SyncError;
+use super::access::Access;
 use crate::context::Context;
 use crate::nodes::NodeApi;
 use crate::observe::{ClusterHandle, find_cluster};
-
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Streams send heartbeats more often.
-const READ_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// The nodes to which a connection can change while its own is cut off. Only then is the API server asked.
 pub(super) struct Pods {
@@ -42,30 +32,12 @@ impl Endpoints for Pods {
 }
 
 impl Pods {
-    /// The host name is that of the Service.
     pub(super) async fn endpoint(
         &self,
         cluster: &ClusterHandle,
         node: &NodeApi<'_>,
     ) -> Result<Endpoint, SyncError> {
-        let names = &cluster.names;
-        let tls = tls_config(&self.ctx, cluster).await?;
-        let url = names.endpoint(if tls.is_some() { TlsMode::Secret } else { TlsMode::Off });
-        let builder = || {
-            let builder = reqwest::Client::builder()
-                .no_proxy()
-                .redirect(Policy::none())
-                .connect_timeout(CONNECT_TIMEOUT)
-                .read_timeout(READ_TIMEOUT)
-                .resolve(&names.host(), SocketAddr::new(node.ip(), CLIENT_PORT));
-            match &tls {
-                Some(tls) => builder.tls_backend_preconfigured(tls.clone()),
-                None => builder,
-            }
-        };
-        let http = http_client(&url, builder)
-            .map_err(|error| ReadyCondition::not_ready("Refused", error.to_string()))?;
-        let client = Client::with_http(&url, self.token.as_deref(), http)?;
+        let client = Access::of(&self.ctx, cluster, node, self.token.clone()).await?.client()?;
         Ok(Endpoint::new(format!("the node at {}", node.ip()), client))
     }
 
@@ -81,8 +53,33 @@ impl Pods {
     }
 }
 
+/// Fails for a cluster that is being deleted, too.
+pub(super) async fn cluster(
+    ctx: &Context,
+    namespace: &str,
+    name: &str,
+) -> Result<ClusterHandle, SyncError> {
+    let found = find_cluster(ctx, namespace, name).await?;
+    found.filter(|found| found.cluster.metadata.deletion_timestamp.is_none()).ok_or_else(|| {
+        let text = format!("there is no KvsCluster {name} in this namespace");
+        ReadyCondition::not_ready("ClusterAbsent", text).into()
+    })
+}
+
+/// See [`issuer`].
+pub(super) fn best_node(found: &ClusterHandle) -> Result<NodeApi<'_>, ReadyCondition> {
+    issuer(&found.snapshot.observed.members).and_then(|ordinal| found.api(ordinal)).ok_or_else(
+        || {
+            ReadyCondition::not_ready(
+                "ClusterUnreachable",
+                format!("no node of {} answers", found.cluster.name_any()),
+            )
+        },
+    )
+}
+
 /// The serving node that reaches the most members, and so passes a new token on to them.
-pub(super) fn issuer(members: &BTreeMap<Ordinal, ObservedMember>) -> Option<Ordinal> {
+fn issuer(members: &BTreeMap<Ordinal, ObservedMember>) -> Option<Ordinal> {
     let serving = members.iter().filter(|(_, member)| member.is_serving());
     serving.max_by_key(|(_, member)| reached(member)).map(|(ordinal, _)| *ordinal)
 }
@@ -97,23 +94,6 @@ fn in_contact(members: &BTreeMap<Ordinal, ObservedMember>, issuer: Uuid) -> Vec<
 fn reached(member: &ObservedMember) -> usize {
     let others = member.peers.values().filter(|peer| peer.is_local_member());
     others.filter(|peer| peer.reachable).count()
-}
-
-async fn tls_config(
-    ctx: &Context,
-    cluster: &ClusterHandle,
-) -> Result<Option<ClientConfig>, SyncError> {
-    let spec = &cluster.cluster.spec.tls;
-    let Some(name) = spec.secret_name.as_ref().filter(|_| spec.mode == TlsMode::Secret) else {
-        return Ok(None);
-    };
-    let secrets: Api<Secret> = Api::namespaced(ctx.client.clone(), &cluster.names.namespace);
-    let data = secrets.get_opt(name).await?.and_then(|secret| secret.data).unwrap_or_default();
-    let config = tls::client_config(&data).map_err(|error| {
-        let text = format!("the certificate in Secret {name} cannot be used: {error}");
-        ReadyCondition::not_ready("Refused", text)
-    })?;
-    Ok(Some(config))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Reads and writes the keys of a `KvsConfigMap`.
+//! Reads the keys of a `KvsConfigMap`.
 
 use std::collections::BTreeMap;
 
@@ -6,12 +6,11 @@ use futures_util::TryStreamExt as _;
 use kvs_client::{
     Client, ClientError, PageOptions, Selection, Stored, TreeItem, TreeOptions, Value,
 };
-use kvs_operator_core::config_map::{self, KeyChanges, Position, Timestamps, Values, check_size};
+use kvs_operator_core::config_map::{self, Position, Timestamps, Values, check_size};
 use kvs_operator_core::crd::{ConfigSource, KvsConfigMap};
 use kvs_operator_core::ready::ReadyCondition;
 
 use super::SyncError;
-use crate::lease_guard::LeaseGuard;
 
 /// Values in a response. A node limits its size, too.
 const PAGE: u32 = 100;
@@ -115,7 +114,7 @@ pub(super) async fn read(
     Ok(values)
 }
 
-fn is_absent(error: &ClientError) -> bool {
+pub(super) fn is_absent(error: &ClientError) -> bool {
     error.problem().is_some_and(|problem| problem.status == 404)
 }
 
@@ -124,31 +123,11 @@ fn content(value: &Value) -> Vec<u8> {
 }
 
 /// The reverse of [`content`].
-fn value(content: Vec<u8>) -> Result<Value, ClientError> {
+pub(super) fn value(content: Vec<u8>) -> Result<Value, ClientError> {
     match String::from_utf8(content) {
         Ok(text) => Value::json(&text).map_err(ClientError::Body),
         Err(binary) => Ok(Value::bytes(BINARY, binary.into_bytes())),
     }
-}
-
-/// Writes new values first, so that a key that is renamed never lacks its value.
-pub(super) async fn write(
-    client: &Client,
-    guard: &LeaseGuard,
-    changes: KeyChanges,
-) -> Result<(), SyncError> {
-    for (key, content) in changes.put {
-        guard.check()?;
-        client.put(&key, value(content)?).await?;
-    }
-    for key in changes.delete {
-        guard.check()?;
-        match client.delete(&key).await {
-            Err(error) if is_absent(&error) => {}
-            deleted => deleted?,
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Copies a backup from the node that has it to a file.
 
 use std::fs::File;
-use std::io::{self, Write};
+use std::io::{self, Seek as _, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -121,10 +121,12 @@ async fn save(client: &Client, backup: &Backup, path: &Path) -> Result<(), Plugi
     draft.publish(path, Survives::New).map_err(failed)
 }
 
-fn verify(file: &File, backup: &Backup) -> io::Result<()> {
+/// Without its key, only the size of an encrypted backup can be checked.
+fn verify(mut file: &File, backup: &Backup) -> io::Result<()> {
     let size = file.metadata()?.len();
     if size != backup.size {
         return Err(io::Error::other(format!("it has {size} bytes of {}", backup.size)));
     }
-    Ok(())
+    file.rewind()?;
+    if backup.encrypted { Ok(()) } else { zstd::stream::copy_decode(file, io::sink()) }
 }

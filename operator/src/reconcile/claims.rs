@@ -17,7 +17,7 @@ impl Reconciler<'_> {
     /// Returns the access that remains without a `KvsUser`; `None` if that is unknown.
     pub(super) async fn sweep_claims(&self, snapshot: &Snapshot) -> Option<Vec<String>> {
         let spec = &self.cluster.spec;
-        if spec.config.0.get("auth_enabled").is_some_and(|enabled| enabled == false) {
+        if !spec.config.has_auth() {
             return Some(Vec::new());
         }
         if spec.mode != Mode::Running {

@@ -22,6 +22,7 @@ macro_rules! run_by_scenarios {
 }
 
 run_by_scenarios! {
+    DEPLOY_FOLDER = at("docs/gitops.md", "Deploy a folder", 0);
     OVERRIDE = at(OPERATE, "Override the safety checks", 0);
     SCALE = at(OPERATE, "Change the number of nodes", 0);
     BACK_UP = at(OPERATE, "Back up", 0);
@@ -59,6 +60,7 @@ pub(super) const EXCERPTS: &[(Block<'static>, &str)] = &[
     (at("README.md", "Kalzu KVS", 2), "smallest.yaml"),
     (at(OPERATE, "Give applications access", 0), "user.yaml"),
     (at(OPERATE, "Give programs files or variables", 0), "config-map.yaml"),
+    (at("docs/gitops.md", "Deploy a folder", 1), "gitops/team.yaml"),
     (at(RECOVERY, "Restore a backup", 0), "from-backup.yaml"),
     (at("docs/access.md", "Kubernetes ServiceAccounts", 0), "application.yaml"),
 ];

@@ -2,11 +2,11 @@
 
 use super::Scenario;
 use super::{
-    accounts, backups, broken, config_map, copied, create, disaster, drain, edges, examples,
-    expansion, fence, full, gitops, helm, identity, idle, injected, invalid_manifests, ipv6, lost,
-    memory, oidc, one_secret, operators, orphaned, pages, pause, plan, policies, production, quota,
-    rbac, resize, restore, reviews, rolling, rotation, scale, scripts, sessions, sites, upgrade,
-    users, versions,
+    accounts, backups, broken, config_map, copied, create, deployments, disaster, drain, edges,
+    examples, expansion, fence, full, gitops, helm, identity, idle, injected, invalid_manifests,
+    ipv6, lost, memory, oidc, one_secret, operators, orphaned, pages, pause, plan, policies,
+    production, quota, rbac, resize, restore, reviews, rolling, rotation, scale, scripts, sessions,
+    sites, upgrade, users, versions,
 };
 use crate::requirement::Requirement;
 
@@ -298,7 +298,8 @@ pub(super) static ALL: &[Scenario] = &[
         name: "helm",
         criteria: "an operator for one namespace from its chart; a cluster installed, upgraded, uninstalled and \
                    reinstalled, also as another release: it keeps its data; permutations of values render and pass a \
-                   server-side dry run",
+                   server-side dry run; \
+                   all charts install as subcharts with the versions of Flux, and a new version restarts no pod",
         gate: false,
         requires: &[Requirement::Helm],
         run: |testbed, namespace| Box::pin(helm::run(testbed, namespace)),
@@ -439,14 +440,16 @@ pub(super) static ALL: &[Scenario] = &[
     Scenario {
         name: "users",
         criteria: "a KvsUser's token is only for its prefix, is renewed after its Secret or its user is deleted, and \
-                   is revoked with the KvsUser; users and Secrets of others do not change",
+                   is revoked with the KvsUser; users and Secrets of others do not change; \
+                   declared groups and quotas follow the manifest",
         gate: false,
         requires: &[],
         run: |testbed, namespace| Box::pin(users::run(testbed, namespace)),
     },
     Scenario {
         name: "reinstalled-users",
-        criteria: "KvsUsers deleted and applied again: their access ends, and then they own their keys again",
+        criteria: "KvsUsers deleted and applied again: their access ends, and then they own their keys again; \
+                   a missed deletion is reported",
         gate: false,
         requires: &[],
         run: |testbed, namespace| Box::pin(users::reinstall(testbed, namespace)),
@@ -462,7 +465,8 @@ pub(super) static ALL: &[Scenario] = &[
     Scenario {
         name: "site-users",
         criteria: "a KvsUser deleted at the first site: the application at the second one keeps working; applied again at \
-                   either site, it owns its keys",
+                   either site, it owns its keys; \
+                   deleted at sites that are apart, its access ends when they meet",
         gate: false,
         requires: &[Requirement::Plugin],
         run: |testbed, namespace| Box::pin(sites::first::deletes_user(testbed, namespace)),
@@ -491,6 +495,15 @@ pub(super) static ALL: &[Scenario] = &[
         run: |testbed, namespace| Box::pin(oidc::run(testbed, namespace)),
     },
     Scenario {
+        name: "deployments",
+        criteria: "examples/kubernetes/gitops gives a cluster, a team with a quota and its configuration; a binding sees no \
+                   mixed state in 50 changes while the operator is killed; an invalid change writes nothing, and fails the \
+                   waits of kubectl and Helm; a Secret with a mode; a Job with stages; more entries than a deployment takes",
+        gate: false,
+        requires: &[Requirement::Helm],
+        run: |testbed, namespace| Box::pin(deployments::run(testbed, namespace)),
+    },
+    Scenario {
         name: "config-map",
         criteria: "examples/kubernetes/config-map.yaml: a changed key is in the ConfigMap within 2 s; edited and \
                    deleted objects are restored within 5 s, also a Secret; objects of others and colliding names are \
@@ -503,7 +516,8 @@ pub(super) static ALL: &[Scenario] = &[
     Scenario {
         name: "backups",
         criteria: "KvsBackups with the operator killed or stopped as each is created: each backup is made once or \
-                   reported as failed; a schedule makes one at a time and keeps the specified number",
+                   reported as failed; a schedule makes one at a time and keeps the specified number; \
+                   a download; backups on a volume start a cluster, unless it has join_only",
         gate: false,
         requires: &[Requirement::Plugin],
         run: |testbed, namespace| Box::pin(backups::run(testbed, namespace)),
@@ -512,7 +526,8 @@ pub(super) static ALL: &[Scenario] = &[
         name: "from-backup",
         criteria: "a cluster lost with all disks is restored from its backup in S3, with the operator killed \
                    meanwhile: nothing of the backup lost, nothing later; a missing backup and a skipped restore are \
-                   reported",
+                   reported; \
+                   a restore needs no secretName",
         gate: false,
         requires: &[Requirement::S3],
         run: |testbed, namespace| Box::pin(restore::run(testbed, namespace)),

@@ -24,6 +24,7 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
         include_str!("../../../../examples/kubernetes/application.yaml"),
         "service-account",
     ),
+    ("apply-job", include_str!("../../../../examples/kubernetes/apply-job.yaml"), "deployments"),
     ("user", include_str!("../../../../examples/kubernetes/user.yaml"), "users"),
     (
         "service-account",

@@ -239,6 +239,7 @@ async fn upgrade_and_reinstall(testbed: &Testbed, namespace: &str, old: &str) ->
     let application = Application::start(&cluster, &agent, LOAD).await?;
     application.set_schema().await?;
     application.check("installed", &old_nodes).await?;
+    let flags = application.flags().await?;
 
     // A newer operator has a newer default image, and reports outdated CRDs.
     remove_new_field(testbed).await?;
@@ -263,6 +264,8 @@ async fn upgrade_and_reinstall(testbed: &Testbed, namespace: &str, old: &str) ->
     let edits = generation().await?.unwrap_or_default() - before;
     expect(edits <= 1, || format!("the spec in git was changed {edits} times by the upgrade"))?;
     application.check("operator upgraded", &old_nodes).await?;
+    expect(application.flags().await? == flags, || "the operator's upgrade changed a key".into())?;
+    application.deploy_flags().await?;
     drop(git);
     removed(&in_git).await?;
     let adopted = adopt(&cluster).await?;

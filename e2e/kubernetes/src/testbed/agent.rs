@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::Testbed;
 use crate::failure::{Failure, expect};
 use crate::kubernetes;
-use crate::load::{Answer, Ask, Check, Checked, Order, Report, SessionOrder};
+use crate::load::{Answer, Ask, BindOrder, Check, Checked, Order, Report, SessionOrder};
 use crate::wait::until;
 
 /// Default name of the agent's pod.
@@ -258,6 +258,15 @@ impl Agent {
         report.check().map_err(Failure::new)?;
         expect(report.failed == 0, || format!("failed requests: {}", report.failures.join("; ")))?;
         Ok(report)
+    }
+
+    pub(crate) async fn bind(&self, order: &BindOrder) -> Result<(), Failure> {
+        self.order::<serde_json::Value>("binding/start", order).await.map(drop)
+    }
+
+    /// The states of the binding after its first one.
+    pub(crate) async fn bound_states(&self) -> Result<Vec<serde_json::Value>, Failure> {
+        self.order("binding/states", &json!({})).await
     }
 
     /// Number of acknowledged writes so far.

@@ -38,6 +38,9 @@ const NOT_IN_PODS: &[&str] = &[
     "allowedClients",
     "monitoring",
     "monitoringLabels",
+    "groups",
+    "quotas",
+    "ownerSite",
 ];
 
 impl ResourceBuilder<'_> {

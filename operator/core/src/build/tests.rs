@@ -357,6 +357,9 @@ fn scaling_does_not_change_the_template() {
         builder.template(builder.config().unwrap()).spec_hash
     };
     assert_eq!(hash_of(json!({})), hash_of(json!({ "replicas": 5, "mode": "Hibernated" })));
+    let quotas = json!([{ "prefix": "shop", "maxKeys": 1 }]);
+    let teams = json!({ "groups": [{ "name": "shop" }], "quotas": quotas, "ownerSite": "fra" });
+    assert_eq!(hash_of(json!({})), hash_of(teams));
     assert_ne!(hash_of(json!({})), hash_of(json!({ "image": "kvs:2" })));
 }
 

@@ -1,7 +1,10 @@
+use kvs_types::UnixMillis;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::*;
+use crate::crd::{DeploymentStatus, KvsConfigMapStatus};
+use crate::status::time;
 
 const NOW: UnixMillis = UnixMillis(1_000_000);
 const ADOPTED_BY: &str = "kvs.kalzu.dev/adopted-by";
@@ -420,4 +423,71 @@ fn a_secret_in_a_config_map_gets_a_warning_without_its_value() {
     assert!(exposure(&map(json!({ "prefix": "shop/secrets" })), &open).is_some());
     assert_eq!(exposure(&map(json!({})), &open), None);
     assert_eq!(exposure(&map(json!({ "kind": "Secret" })), &secret), None);
+}
+
+fn true_conditions(status: &KvsConfigMapStatus) -> Vec<&str> {
+    status.conditions.iter().filter(|it| it.status == "True").map(|it| it.type_.as_str()).collect()
+}
+
+#[test]
+fn a_refused_source_is_stalled_and_not_delivered_but_keeps_its_last_deployment() {
+    for source in ["configMap", "files"] {
+        let mut of = map(json!({ "source": source }));
+        let copied = Copied { keys: 1, changed: true };
+        for (awaited, conditions) in
+            [(vec!["shop-7".to_owned()], &["Ready"][..]), (vec![], &["Ready", "Delivered"])]
+        {
+            let deployment =
+                Some(DeploymentStatus { id: "d-1".to_owned(), awaited, ..Default::default() });
+            let status = deployed_status(
+                &of,
+                &copied.ready(&of),
+                Some((copied, Deployed { deployment, not_atomic: None })),
+                NOW,
+            );
+            assert_eq!(true_conditions(&status), conditions);
+            of.status = Some(status);
+        }
+        for (reason, conditions) in
+            [("Refused", &["Stalled"][..]), ("ObjectAbsent", &[]), ("ClusterUnreachable", &[])]
+        {
+            let status = status(&of, &ReadyCondition::not_ready(reason, ""), None, NOW);
+            assert_eq!(true_conditions(&status), conditions);
+            assert_eq!(status.deployment.as_ref().unwrap().id, "d-1");
+            of.status = Some(status);
+        }
+    }
+}
+
+#[test]
+fn a_change_that_was_not_atomic_is_reported_until_the_next_one() {
+    let mut of = map(json!({ "source": "configMap" }));
+    let note = Some("the last change was not atomic: too large");
+    for (changed, not_atomic, message) in
+        [(true, Some("too large".to_owned()), note), (false, None, note), (true, None, None)]
+    {
+        let copied = Copied { keys: 1, changed };
+        let status = deployed_status(
+            &of,
+            &copied.ready(&of),
+            Some((copied, Deployed { deployment: None, not_atomic })),
+            NOW,
+        );
+        assert_eq!((status.message.as_deref(), true_conditions(&status)), (message, vec!["Ready"]));
+        of.status = Some(status);
+    }
+}
+
+#[test]
+fn items_put_files_into_folders_but_never_outside() {
+    let at = |path: &str| {
+        files(
+            &map(json!({ "items": [{ "key": path, "name": "a" }] })),
+            &bytes(&[("a", "1"), ("b", "2")]),
+        )
+    };
+    assert_eq!(at("prod/a.yaml").unwrap(), bytes(&[("prod/a.yaml", "1")]));
+    for path in ["../a", "prod/../../a", "/a", "."] {
+        assert_eq!(reason(at(path)).0, "InvalidName", "{path}");
+    }
 }

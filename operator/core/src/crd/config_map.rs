@@ -33,6 +33,7 @@ use super::site::SITE_NAME;
     printcolumn = r#"{"name":"Ready","type":"string","jsonPath":".status.conditions[?(@.type==\"Ready\")].status"}"#,
     printcolumn = r#"{"name":"Changed","type":"date","jsonPath":".status.lastChange"}"#,
     printcolumn = r#"{"name":"Age","type":"date","jsonPath":".metadata.creationTimestamp"}"#,
+    printcolumn = r#"{"name":"Deployment","type":"string","jsonPath":".status.deployment.id","priority":1}"#,
     printcolumn = r#"{"name":"Message","type":"string","jsonPath":".status.message","priority":1}"#,
     crates(
         kube_core = "::kube_core",
@@ -45,22 +46,26 @@ use super::site::SITE_NAME;
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = rules(&[
     (
-        "self.kind == oldSelf.kind && self.source == oldSelf.source",
-        "spec.kind and spec.source cannot change. Create another KvsConfigMap",
+        "self.kind == oldSelf.kind && (self.source == oldSelf.source || oldSelf.source == 'configMap' && self.source == 'files')",
+        "spec.kind and spec.source cannot change, except from configMap to files. Create another KvsConfigMap",
     ),
     (
-        &immutable("name"),
+        &format!("self.source != 'cluster' || ({})", immutable("name")),
         "spec.name cannot change: programs would keep reading the old object. Create another KvsConfigMap",
     ),
     (
-        "self.source != 'configMap' || self.cluster == oldSelf.cluster && self.prefix == oldSelf.prefix",
-        "spec.cluster and spec.prefix cannot change with source: configMap, since the keys written so far \
+        "self.source == 'cluster' || self.cluster == oldSelf.cluster && self.prefix == oldSelf.prefix",
+        "spec.cluster and spec.prefix cannot change with source: configMap or files, since the keys written so far \
          would stay. Create another KvsConfigMap",
     ),
     (
-        "self.source != 'configMap' || !has(self.labels) && !has(self.annotations) && !has(self.secretType)",
-        "spec.labels, spec.annotations and spec.secretType have no effect with source: configMap, which \
+        "self.source == 'cluster' || !has(self.labels) && !has(self.annotations) && !has(self.secretType)",
+        "spec.labels, spec.annotations and spec.secretType have no effect with source: configMap or files, which \
          only reads the object. Omit them",
+    ),
+    (
+        "!has(self.apply) || self.source == 'files'",
+        "spec.apply is for source: files",
     ),
     (
         "!has(self.secretType) || self.kind == 'Secret'",
@@ -85,16 +90,20 @@ pub struct KvsConfigMapSpec {
     pub prefix: String,
 
     /// `cluster`: the object has what the keys have. `configMap`: the keys have what the object has, also if
-    /// its kind is Secret.
+    /// its kind is Secret. `files`: the same, but its entries are files for `kvs apply`, with a `kvs-apply.yaml`.
     #[serde(default)]
     pub source: ConfigSource,
+
+    /// Options for `source: files`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub apply: Option<ApplyOptions>,
 
     /// Kind of the object: `ConfigMap` or `Secret`.
     #[serde(default)]
     pub kind: ObjectKind,
 
     /// Name of the object (default: the name of the `KvsConfigMap`). With `source: cluster` it must not exist
-    /// yet.
+    /// yet. With the other sources, the name can change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253), extend("x-kubernetes-validations" = rules(&[(
         OBJECT_NAME,
@@ -102,7 +111,8 @@ pub struct KvsConfigMapSpec {
     )])))]
     pub name: Option<String>,
 
-    /// The keys to include, with their names in the object (default: all keys; `a/b` has the name `a.b`).
+    /// The keys to include, with their names in the object (default: all keys; `a/b` has the name `a.b`). With
+    /// `source: files`, `key` is the path of a file.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(
         length(max = 256),
@@ -129,12 +139,12 @@ pub struct KvsConfigMapSpec {
     #[schemars(length(min = 1, max = 253))]
     pub secret_type: Option<String>,
 
-    /// Takes over what exists already: with `source: cluster` the object, with `source: configMap` the keys
+    /// Takes over what exists already: with `source: cluster` the object, otherwise the keys
     /// below the prefix. Its content is replaced. The object then stays when the `KvsConfigMap` is deleted.
     #[serde(default)]
     pub adopt: bool,
 
-    /// In a store with several sites: the site that writes the keys with `source: configMap` (default: the site
+    /// In a store with several sites: the site that writes the keys with `source: configMap` or `files` (default: the site
     /// without `spec.site.join`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 32), extend("x-kubernetes-validations" = rules(&[SITE_NAME])))]
@@ -144,6 +154,24 @@ pub struct KvsConfigMapSpec {
 /// CEL: a key as nodes accept it from clients.
 const KEY: &str = "self.matches('^[^/_][^/]*(/[^/_][^/]*){0,63}$') && \
      !self.matches('(^|/)[.][.]?(/|$)') && !self.matches('\\\\p{Cc}')";
+
+/// The options of `kvs apply` that a `KvsConfigMap` has.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ApplyOptions {
+    /// Name of a stage in `kvs-apply.yaml`, which must have `spec.prefix` (default: the only stage with that prefix).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 100))]
+    pub stage: Option<String>,
+
+    /// Accepts that more than half of the keys are deleted.
+    #[serde(default)]
+    pub allow_mass_delete: bool,
+
+    /// Accepts modes by which more users can read existing keys and their history.
+    #[serde(default)]
+    pub allow_wider_access: bool,
+}
 
 /// A key and its name in the object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -167,6 +195,9 @@ pub enum ConfigSource {
     Cluster,
     /// The `ConfigMap` or Secret.
     ConfigMap,
+    // This is no option of `configMap`, since an earlier operator would ignore that, and replace all keys with plain text.
+    /// The `ConfigMap` or Secret, as a folder for `kvs apply`.
+    Files,
 }
 
 /// Kind of an object with configuration.
@@ -190,7 +221,8 @@ impl ObjectKind {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct KvsConfigMapStatus {
-    /// `Ready`: whether object and keys are equal, and there is at least one key.
+    /// `Ready`: whether object and keys are equal, and there is at least one key. If the object is the source, `Stalled`
+    /// says that it was refused, and `Delivered` whether all nodes and edges have confirmed it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(transform = merge_by_type)]
     pub conditions: Vec<Condition>,
@@ -207,7 +239,37 @@ pub struct KvsConfigMapStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<i32>,
 
-    /// When the operator last changed the object, or with `source: configMap` the keys.
+    /// When the operator last changed the object, or the keys if the object is their source.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_change: Option<Time>,
+
+    /// The deployment that last made the keys equal to the object.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deployment: Option<DeploymentStatus>,
+
+    /// Why the last change was written key by key, if it could not be a deployment.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub not_atomic: Option<String>,
+}
+
+/// A deployment, and who has confirmed it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DeploymentStatus {
+    /// Its id in `kvs deployment list`.
+    pub id: String,
+
+    /// How many nodes have confirmed it, such as `2/3`.
+    pub nodes: String,
+
+    /// The same for the nodes of each site.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub sites: BTreeMap<String, String>,
+
+    /// The same for the edges that pull keys of the prefix.
+    pub edges: String,
+
+    /// The first ten nodes and edges that have not confirmed it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub awaited: Vec<String>,
 }

@@ -160,7 +160,7 @@ fn health_of_users() {
 #[test]
 #[ignore = "needs Lua"]
 fn health_of_config_maps() {
-    for source in ["cluster", "configMap"] {
+    for source in ["cluster", "configMap", "files"] {
         let spec = json!({ "cluster": "db", "prefix": "app", "source": source });
         let object = object("KvsConfigMap", &spec);
         let map = typed(&object);

@@ -36,6 +36,9 @@ async fn download(served: &[u8], meanwhile: fn(&Path)) -> (bool, Vec<(u32, Vec<u
 async fn only_an_intact_backup_leaves_a_file_and_that_is_private() {
     assert_eq!(download(ARCHIVE, |_| ()).await, (true, vec![(PRIVATE, ARCHIVE.to_vec())]));
     assert_eq!(download(&ARCHIVE[..100], |_| ()).await, (false, vec![]));
+    let mut damaged = ARCHIVE.to_vec();
+    damaged[1000] ^= 1;
+    assert_eq!(download(&damaged, |_| ()).await, (false, vec![]));
 }
 
 #[tokio::test]

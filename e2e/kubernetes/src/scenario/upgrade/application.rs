@@ -27,6 +27,16 @@ apiVersion: kvs.kalzu.dev/v1alpha1
 kind: KvsConfigMap
 metadata: {name: settings}
 spec: {cluster: db, prefix: settings}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: flags}
+data: {beta: 'on'}
+---
+apiVersion: kvs.kalzu.dev/v1alpha1
+kind: KvsConfigMap
+metadata: {name: flags}
+spec: {cluster: db, prefix: flags, source: configMap}
 ";
 const SCHEMA: &str = r#"{"type": "string"}"#;
 const SOON: Duration = Duration::from_mins(1);
@@ -78,9 +88,43 @@ impl<'a> Application<'a> {
             format!("{stage}: a write gets {written:?}")
         })?;
         self.wait_for_config_map(stage).await?;
-        let ready = ["wait", "--for=condition=Ready", "kvsuser/shop", "kvsconfigmap/settings"];
+        let ready = [
+            "wait",
+            "--for=condition=Ready",
+            "kvsuser/shop",
+            "kvsconfigmap/settings",
+            "kvsconfigmap/flags",
+        ];
         let Cluster { testbed, namespace, .. } = self.cluster;
         testbed.kubectl(&[&["-n", namespace], &ready[..]].concat()).await.map(drop)
+    }
+
+    /// The key that follows a `ConfigMap`, with the id of its version.
+    pub(super) async fn flags(&self) -> Result<String, Failure> {
+        let answer = self
+            .agent
+            .ask("GET", &format!("{}/kv/flags/beta", self.url), None, Some(&self.root_token))
+            .await?;
+        expect(answer.status == 200, || format!("the flag is {answer:?}")).map(|()| answer.body)
+    }
+
+    /// Changes that `ConfigMap`, and waits until all nodes have confirmed it as a deployment.
+    pub(super) async fn deploy_flags(&self) -> Result<(), Failure> {
+        let Cluster { testbed, namespace, .. } = self.cluster;
+        testbed
+            .kubectl(&[
+                "-n",
+                namespace,
+                "patch",
+                "configmap/flags",
+                "-p",
+                r#"{"data":{"beta":"off"}}"#,
+            ])
+            .await?;
+        testbed
+            .kubectl(&["-n", namespace, "wait", "--for=condition=Delivered", "kvsconfigmap/flags"])
+            .await
+            .map(drop)
     }
 
     pub(super) async fn wait_for_config_map(&self, stage: &str) -> Result<(), Failure> {

@@ -1,7 +1,7 @@
 //! The routes for the cluster's operator, on the port for peers.
 //!
 //! The operator has the cluster's secret, with which it could be a member and write anything. So it has the rights
-//! of the data's owner, for what it looks after: accounts and backups as requests of the API ([`relay`]), and orders
+//! of the data's owner, for what it looks after: accounts, quotas and backups as requests of the API ([`relay`]), and orders
 //! to a node ([`carry_out`]), which are the same actions as the API's `/cluster/…`. Keys are not served here: the operator
 //! reads and writes them on the port for clients, as a user with rights for the prefixes of `KvsConfigMap`s.
 
@@ -217,7 +217,7 @@ fn parse_request(request: RelayRequest) -> Result<(Request<Body>, &'static str),
     let uri: Uri = path.parse().map_err(|_malformed| malformed("the path cannot be read"))?;
     let relayed =
         relayed_path(uri.path()).filter(|_| uri.authority().is_none()).ok_or_else(|| {
-            let text = format!("only {} are relayed", RELAYED.join(", "));
+            let text = format!("only quotas and {} are relayed", RELAYED.join(", "));
             ErrorReply::new(403, "not-relayed", text)
         })?;
     let body = body.map_or_else(Body::empty, |body| Body::from(body.to_string()));
@@ -225,8 +225,12 @@ fn parse_request(request: RelayRequest) -> Result<(Request<Body>, &'static str),
     Ok((request.map_err(|_malformed| malformed("the method cannot be read"))?, relayed))
 }
 
-/// The entry of [`RELAYED`] that a path belongs to.
+/// The entry of [`RELAYED`] that a path belongs to, or the route of quotas.
 fn relayed_path(path: &str) -> Option<&'static str> {
+    // No segment of a key begins with `_`, so this is never a key.
+    if path.starts_with("/kv/") && path.ends_with("/_quota") {
+        return Some("/kv/{prefix}/_quota");
+    }
     let is_below = |relayed: &&str| {
         path.strip_prefix(relayed)
             .is_some_and(|rest| matches!(rest.chars().next(), None | Some('/')))
@@ -272,6 +276,9 @@ mod tests {
     fn keys_and_all_other_paths_are_not_relayed() {
         for path in [
             "/kv/a",
+            "/kv/a_quota",
+            "/kv/a?/_quota",
+            "/v1/kv/a/_quota",
             "/api/batch",
             "/api/audit",
             "/api/keysx",

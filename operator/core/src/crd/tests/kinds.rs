@@ -248,6 +248,32 @@ fn prefix_rule_matches_the_nodes_parser() {
 }
 
 #[test]
+fn a_source_can_get_another_name_and_become_files() {
+    let [text, files] =
+        ["configMap", "files"].map(|source| copy(json!({ "source": source, "name": "a" })));
+    check("KvsConfigMap", &copy(json!({ "source": "configMap", "name": "b" })), Some(&text), None);
+    check(
+        "KvsConfigMap",
+        &copy(json!({ "source": "files", "name": "b", "apply": {} })),
+        Some(&text),
+        None,
+    );
+    check("KvsConfigMap", &text, Some(&files), Some("except from configMap to files"));
+    check(
+        "KvsConfigMap",
+        &copy(json!({ "source": "files", "prefix": "b" })),
+        Some(&files),
+        Some("would stay"),
+    );
+    check(
+        "KvsConfigMap",
+        &copy(json!({ "source": "configMap", "apply": {} })),
+        None,
+        Some("is for source: files"),
+    );
+}
+
+#[test]
 fn the_object_of_a_config_map_is_immutable() {
     let none = copy(json!({}));
     let (secret, typed) =
@@ -314,7 +340,7 @@ fn the_owner_is_the_name_of_a_site() {
 fn every_rule_has_a_test() {
     let rules = |kind: &str| schema(kind).to_string().matches("\"rule\":").count();
     let kinds = ["KvsBackup", "KvsBackupSchedule", "KvsUser", "KvsConfigMap"];
-    assert_eq!(kinds.map(rules), [1, 3, 15, 13]);
+    assert_eq!(kinds.map(rules), [1, 3, 15, 14]);
 }
 
 #[test]

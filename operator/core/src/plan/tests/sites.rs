@@ -51,6 +51,8 @@ fn a_site_that_joins_or_has_seen_another_never_starts_empty() {
 fn the_first_site_is_advised_to_set_join_only_and_then_needs_the_old_cluster_file() {
     let shared = ObservedState { store: StoreState::Shared, ..partitioned() };
     assert_eq!(notices(&site(), &shared), [Notice::MayStartEmpty]);
+    let restored = DesiredState { backup: Some("kvs-1".into()), ..site() };
+    assert_eq!(notices(&restored, &shared), [Notice::MayStartEmpty]);
     let (join_only, mut joined) = (DesiredState { join_only: true, ..site() }, site());
     joined.names.joined_site = Some("iad".into());
     assert_eq!([notices(&join_only, &shared), notices(&joined, &shared)], [[], []]);

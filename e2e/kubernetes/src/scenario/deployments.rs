@@ -1,0 +1,227 @@
+//! A team that works only with manifests, and never with `kubectl exec`.
+
+use std::fs;
+use std::time::Duration;
+
+use kvs_operator_core::crd::{KvsConfigMap, KvsConfigMapStatus};
+use serde_json::{Value, json};
+
+use super::Outcome;
+use super::config_map::{make, reports};
+use crate::failure::{Failure, expect};
+use crate::kubernetes;
+use crate::load::BindOrder;
+use crate::manual::{Terminal, blocks};
+use crate::testbed::{Agent, Cluster, Testbed};
+use crate::wait::until;
+
+const JOB: &str = include_str!("../../../../examples/kubernetes/apply-job.yaml");
+const CHANGES: u64 = 50;
+/// The changes between two kills of the operator.
+const KILLED_EVERY: u64 = 12;
+const SOON: Duration = Duration::from_secs(30);
+
+struct Team {
+    cluster: Cluster,
+    terminal: Terminal,
+    agent: Agent,
+    url: String,
+    /// The tokens of a member of the team, and of its application.
+    member: String,
+    application: String,
+}
+
+pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
+    let team = Team::create(testbed, namespace).await?;
+    let states = team.changes_arrive_whole().await?;
+    team.invalid_files_change_nothing().await?;
+    team.secret_gets_its_mode().await?;
+    team.entries_are_deployed_by_helm().await?;
+    team.job_rolls_out().await?;
+    Ok(format!(
+        "a binding saw {states} states of {CHANGES} changes and none was mixed, while the operator was {} {} times; \
+         invalid changes wrote nothing, and failed the waits of kubectl and Helm",
+        testbed.describe_kill(),
+        CHANGES / KILLED_EVERY
+    ))
+}
+
+impl Team {
+    async fn create(testbed: &Testbed, namespace: &str) -> Result<Self, Failure> {
+        let cluster = Cluster::new(testbed, namespace, "db");
+        let terminal = Terminal::open(&cluster).await?;
+        terminal.run(&blocks::DEPLOY_FOLDER.read()?).await?;
+        terminal.shell("cp -r examples/kubernetes/gitops shop; kubectl wait --for=condition=Ready kvsuser/shop-ci").await?;
+        let token = async |name: &str| {
+            terminal
+                .shell(&format!(
+                    "kubectl get secret {name} -o jsonpath={{.data.token}} | base64 -d"
+                ))
+                .await
+        };
+        let (member, application) = (token("shop-ci-kvs").await?, token("cart-kvs").await?);
+        let (agent, url) =
+            (Agent::start(testbed, namespace).await?, format!("http://db.{namespace}.svc:8080"));
+        let team = Self { cluster, terminal, agent, url, member, application };
+        team.shows("config/cart?raw", r#"{"limit":20}"#).await?;
+        team.shows("config/cart/_schema", "minimum").await?;
+        team.shows("_quota", r#""max_keys":10000"#).await?;
+        Ok(team)
+    }
+
+    /// Returns the number of states that the application has seen.
+    async fn changes_arrive_whole(&self) -> Result<usize, Failure> {
+        self.agent
+            .bind(&BindOrder {
+                url: self.url.clone(),
+                token: self.application.clone(),
+                prefix: "shop/config".into(),
+            })
+            .await?;
+        for limit in 1..=CHANGES {
+            self.change(limit).await?;
+            if limit % KILLED_EVERY == 0 {
+                self.cluster.testbed.kill_leader().await?;
+            }
+            self.wait("Ready", "1m").await?;
+        }
+        self.wait("Delivered", "30s").await?;
+        let deployment = self.status("shop-config").await?.deployment.unwrap_or_default();
+        expect(deployment.nodes == "3/3", || format!("{deployment:?}"))?;
+        self.shows("config/_deployment", &deployment.id).await?;
+        let (states, _) = until("the binding has the last change", SOON, async || {
+            let states = self.agent.bound_states().await?;
+            Ok(states.last().is_some_and(|last| last["cart"]["limit"] == CHANGES).then_some(states))
+        })
+        .await?;
+        let is_whole = |state: &Value| state["cart"]["limit"] == state["payment"]["limit"];
+        let is_ordered = states.is_sorted_by_key(|state| state["cart"]["limit"].as_u64());
+        expect(is_ordered && states.iter().all(is_whole), || {
+            format!("the binding saw {states:?}")
+        })?;
+        self.put("config/payment", "{}").await?;
+        self.shows("config/payment?raw", "EUR").await?;
+        Ok(states.len())
+    }
+
+    async fn invalid_files_change_nothing(&self) -> Result<(), Failure> {
+        self.change(0).await?;
+        expect(self.wait("Ready", "5s").await.is_err(), || {
+            "the wait for an invalid change has succeeded".into()
+        })?;
+        self.wait("Stalled", "30s").await?;
+        reports(&self.cluster, "shop-config", "Refused", "cart.yaml: line 1").await?;
+        // These 110 kB expand to 200 MB, which is more than the operator may use.
+        let aliases = format!("a: &a {}\nb: [{}]\n", "x".repeat(100_000), "*a,".repeat(2_000));
+        fs::write(self.terminal.path("shop/config/payment.yaml"), aliases)?;
+        self.change(1).await?;
+        reports(&self.cluster, "shop-config", "Refused", "MiB of memory").await?;
+        self.shows("config/cart?raw", &CHANGES.to_string()).await?;
+        self.shows("config/payment?raw", &CHANGES.to_string()).await
+    }
+
+    async fn secret_gets_its_mode(&self) -> Result<(), Failure> {
+        let files = "--from-literal='kvs-apply.yaml={merge: true, modes: {.: cdwr--------}}' --from-literal='db.yaml=password: hunter2'";
+        self.terminal.shell(&format!("kubectl create secret generic passwords {files}")).await?;
+        make(
+            &self.cluster,
+            "passwords",
+            json!({ "prefix": "shop/secrets", "source": "files", "kind": "Secret" }),
+        )
+        .await?;
+        self.terminal
+            .shell("kubectl wait --for=condition=Delivered --timeout=1m kvsconfigmap/passwords")
+            .await?;
+        self.shows("secrets/db?raw", r#"{"password":"hunter2"}"#).await?;
+        let answer = self
+            .agent
+            .ask("GET", &self.url_of("secrets/db"), None, Some(&self.application))
+            .await?;
+        expect(matches!(answer.status, 403 | 404), || format!("another user gets {answer:?}"))
+    }
+
+    async fn entries_are_deployed_by_helm(&self) -> Result<(), Failure> {
+        let chart = fs::canonicalize("e2e/kubernetes/fixtures/entries")?;
+        let release = async |values: &str| {
+            let command = format!(
+                "helm upgrade --install entries '{}' --wait --timeout 20s --set-string {values}",
+                chart.display()
+            );
+            self.terminal.shell(&command).await
+        };
+        self.put("entries/port/_schema", r#"{"type":"string","pattern":"^[0-9]+$"}"#).await?;
+        release("hosts=2,host=old,port=1").await?;
+        let first = self.status("entries").await?;
+        expect(first.deployment.is_some() && first.not_atomic.is_none(), || format!("{first:?}"))?;
+        for hosts in [2, 1_001] {
+            let released = release(&format!("hosts={hosts},host=new,port=2x")).await;
+            expect(released.is_err(), || "Helm has accepted an invalid change".into())?;
+            reports(&self.cluster, "entries", "Refused", "shop/entries/port").await?;
+            self.shows("entries/host0?raw", "old").await?;
+        }
+        release("hosts=1001,host=new,port=2").await?;
+        reports(&self.cluster, "entries", "InSync", "was not atomic").await?;
+        self.shows("entries/host1000?raw", "new").await
+    }
+
+    async fn job_rolls_out(&self) -> Result<(), Failure> {
+        let Cluster { testbed, namespace, .. } = &self.cluster;
+        let valid = JOB.replace(concat!("kvs:", env!("CARGO_PKG_VERSION")), &testbed.image("kvs"));
+        let failing = valid
+            .replace("shards: 4", "shards: 5")
+            .replace("PREFIX/index", "PREFIX/absent")
+            .replace("search-config", "failing");
+        for (manifest, job, ending) in
+            [(valid, "search-config", "Complete"), (failing, "failing", "Failed")]
+        {
+            kubernetes::apply(&testbed.client, namespace, &manifest).await?;
+            self.terminal
+                .shell(&format!(
+                    "kubectl wait --for=condition={ending} --timeout=90s job/apply-{job}"
+                ))
+                .await?;
+            self.shows("search/main/index?raw", r#"{"shards":4}"#).await?;
+            self.shows("search/canary/index?raw", r#"{"shards":4}"#).await?;
+        }
+        self.shows("search/canary/_deployments", r#""state":"undone""#).await
+    }
+
+    /// Gives both files of the example this limit.
+    async fn change(&self, limit: u64) -> Result<String, Failure> {
+        self.terminal
+            .shell(&format!(
+                "sed -i 's/^limit: .*/limit: {limit}/' shop/config/*.yaml; kubectl apply -k shop"
+            ))
+            .await
+    }
+
+    async fn wait(&self, condition: &str, timeout: &str) -> Result<String, Failure> {
+        self.terminal.shell(&format!("kubectl wait --for=condition={condition} --timeout={timeout} kvsconfigmap/shop-config")).await
+    }
+
+    async fn status(&self, name: &str) -> Result<KvsConfigMapStatus, Failure> {
+        Ok(self.cluster.of::<KvsConfigMap>().get(name).await?.status.unwrap_or_default())
+    }
+
+    fn url_of(&self, path: &str) -> String {
+        format!("{}/kv/shop/{path}", self.url)
+    }
+
+    async fn put(&self, path: &str, body: &str) -> Result<(), Failure> {
+        let answer =
+            self.agent.ask("PUT", &self.url_of(path), Some(body), Some(&self.member)).await?;
+        expect((200..300).contains(&answer.status), || format!("PUT {path}: {answer:?}"))
+    }
+
+    /// Waits until the response to a member of the team has this text.
+    async fn shows(&self, path: &str, text: &str) -> Result<(), Failure> {
+        until(&format!("{path} has {text}"), SOON, async || {
+            let answer =
+                self.agent.ask("GET", &self.url_of(path), None, Some(&self.member)).await?;
+            expect(answer.status == 200 && answer.body.contains(text), || format!("{answer:?}"))
+                .map(Some)
+        })
+        .await
+        .map(drop)
+    }
+}

@@ -1,0 +1,3 @@
+stages: [{ prefix: shop/config }]
+merge: true
+schemas: { cart: cart.schema.json }

@@ -1,0 +1,99 @@
+//! The deployments of a `KvsConfigMap`, as its node and its status describe them.
+
+use std::collections::BTreeSet;
+
+use kube::ResourceExt as _;
+use kvs_client::full::Delivery;
+use kvs_client::{Client, ClientError, ErrorCode};
+use kvs_operator_core::config_map;
+use kvs_operator_core::crd::{DeploymentStatus, KvsConfigMap};
+
+/// The nodes and edges that a status names.
+const NAMED: usize = 10;
+
+/// Tells a reader of `kvs deployment list` where to make changes.
+pub(super) fn message(map: &KvsConfigMap) -> String {
+    let (kind, name) = (map.spec.kind.name(), config_map::object_name(map));
+    format!(
+        "{kind} {name}, by KvsConfigMap {}/{}",
+        map.namespace().unwrap_or_default(),
+        map.name_any()
+    )
+}
+
+/// `None` from a node before release 0.3, which takes the route for an invalid key.
+pub(super) async fn delivery(
+    client: &Client,
+    prefix: &str,
+) -> Result<Option<Delivery>, ClientError> {
+    match client.full().delivery(prefix, None, true).await {
+        Err(error)
+            if matches!(error.code(), Some(ErrorCode::KeyMalformed | ErrorCode::NoRoute)) =>
+        {
+            Ok(None)
+        }
+        found => found.map(Some),
+    }
+}
+
+/// `None` unless the keys are those of a deployment.
+pub(super) fn status(
+    Delivery { deployment, drifted, nodes, edges, .. }: &Delivery,
+) -> Option<DeploymentStatus> {
+    let id = deployment.as_ref().filter(|_| *drifted != Some(true))?.id.clone();
+    let sites: BTreeSet<_> = nodes.iter().filter_map(|node| node.site.as_ref()).collect();
+    let of_site = |site| {
+        share(
+            nodes.iter().filter(|node| node.site.as_ref() == Some(site)).map(|node| node.delivered),
+        )
+    };
+    let all = nodes
+        .iter()
+        .map(|node| (&node.name, node.delivered))
+        .chain(edges.iter().map(|edge| (&edge.name, edge.delivered)));
+    Some(DeploymentStatus {
+        id,
+        nodes: share(nodes.iter().map(|node| node.delivered)),
+        sites: sites.into_iter().map(|site| (site.clone(), of_site(site))).collect(),
+        edges: share(edges.iter().map(|edge| edge.delivered)),
+        awaited: all
+            .filter(|(_, is_delivered)| !is_delivered)
+            .map(|(name, _)| name.clone())
+            .take(NAMED)
+            .collect(),
+    })
+}
+
+fn share(delivered: impl Iterator<Item = bool>) -> String {
+    let (some, all) = delivered.fold((0, 0), |(some, all), has| (some + usize::from(has), all + 1));
+    format!("{some}/{all}")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use uuid::Uuid;
+
+    use super::*;
+
+    #[test]
+    fn the_status_counts_nodes_sites_and_edges_unless_the_keys_have_drifted() {
+        let node = |name, site, delivered| json!({ "id": Uuid::nil(), "name": name, "site": site, "reachable": true, "delivered": delivered });
+        let mut delivery: Delivery = serde_json::from_value(json!({
+            "deployment": {
+                "id": "d-1", "prefix": "a", "timestamp": 1, "node": Uuid::nil(), "message": "", "state": "applied",
+                "current": true, "hash": "", "created": 1, "changed": 0, "deleted": 0,
+            },
+            "nodes": [node("a", "fra", true), node("b", "fra", true), node("c", "iad", false)],
+            "edges": [{ "name": "shop", "delivered": false }],
+            "now": 1,
+        })).unwrap();
+        let sites = json!({ "fra": "2/2", "iad": "0/1" });
+        assert_eq!(
+            json!(status(&delivery)),
+            json!({ "id": "d-1", "nodes": "2/3", "sites": sites, "edges": "0/1", "awaited": ["c", "shop"] })
+        );
+        delivery.drifted = Some(true);
+        assert_eq!(status(&delivery), None);
+    }
+}

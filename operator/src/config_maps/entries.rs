@@ -1,0 +1,215 @@
+//! `source: configMap`: writes each entry of an object to a key, in one deployment wherever that is possible.
+
+use kvs_cli::deploy::new_id;
+use kvs_client::full::{Delivery, DeploymentKind, DeploymentRequest};
+use kvs_client::{BatchItem, BatchOutcome, Client, ClientError, ErrorCode};
+use kvs_operator_core::config_map::{self, Copied, Deployed, KeyChanges};
+use kvs_operator_core::crd::KvsConfigMap;
+use kvs_operator_core::ready::ReadyCondition;
+use serde_json::Value;
+
+use super::connections::Source;
+use super::{SyncError, Synced, deployment, unavailable, values};
+use crate::lease_guard::LeaseGuard;
+
+/// Refusals of a deployment that need not apply to its single writes. Too many items count as wrong content.
+const OBSTACLES: [ErrorCode; 4] = [
+    ErrorCode::TooLarge,
+    ErrorCode::ContentWrong,
+    ErrorCode::PrefixManaged,
+    ErrorCode::UpgradeNeeded,
+];
+/// The items of one dry run.
+const CHECKED: usize = 100;
+
+pub(super) async fn sync(
+    guard: &LeaseGuard,
+    map: &KvsConfigMap,
+    source: &Source,
+    object: &Value,
+) -> Result<Synced, SyncError> {
+    // Writes are decided by what the node has now, with the last ones of the operator.
+    let (client, prefix) = (source.client().with_optional_session(), &map.spec.prefix);
+    // This comes first, so that the node refuses our deployment if the keys miss another one.
+    let mut delivery = deployment::delivery(&client, prefix).await?;
+    let keys = source.copies.read(&client, map).await?;
+    let data = config_map::data_of(map.spec.kind, object);
+    let items = items(config_map::key_changes_at(source.site.as_ref(), map, &data, &keys.values)?)?;
+    let (copied, mut not_atomic) = (Copied { keys: data.len(), changed: !items.is_empty() }, None);
+    if copied.changed {
+        not_atomic = Writer { client: &client, guard, map }.write(items, delivery).await?;
+        delivery = deployment::delivery(&client, prefix).await?;
+    }
+    let deployed =
+        Deployed { deployment: delivery.as_ref().and_then(deployment::status), not_atomic };
+    Ok(Synced { ready: copied.ready(map), copied, deployed })
+}
+
+/// New values come first, so that a renamed key never lacks its value between single writes.
+fn items(KeyChanges { put, delete }: KeyChanges) -> Result<Vec<BatchItem>, ClientError> {
+    let puts =
+        put.into_iter().map(|(key, content)| Ok(BatchItem::put(key, values::value(content)?)));
+    puts.chain(delete.into_iter().map(|key| Ok(BatchItem::delete(key)))).collect()
+}
+
+struct Writer<'a> {
+    client: &'a Client,
+    guard: &'a LeaseGuard,
+    map: &'a KvsConfigMap,
+}
+
+impl Writer<'_> {
+    /// Returns the reason if the items were written one by one, as all were by earlier releases.
+    async fn write(
+        &self,
+        items: Vec<BatchItem>,
+        delivery: Option<Delivery>,
+    ) -> Result<Option<String>, SyncError> {
+        let Some(Delivery { current, accepts, .. }) = delivery else {
+            return self
+                .write_singly(items, "nodes before release 0.3 have no deployments".to_owned())
+                .await;
+        };
+        let (message, kind) =
+            (deployment::message(self.map), accepts.map(|_| DeploymentKind::Apply));
+        let request = DeploymentRequest {
+            id: new_id('d'),
+            previous: current,
+            message,
+            kind,
+            items,
+            ..DeploymentRequest::default()
+        };
+        self.guard.check()?;
+        match self.client.full().deploy(&self.map.spec.prefix, &request).await {
+            Ok(_) => Ok(None),
+            Err(error) if is_obstacle(&error) => {
+                self.check(
+                    &request.items,
+                    accepts.map_or(CHECKED, |node| node.batch_items.clamp(1, CHECKED)),
+                )
+                .await?;
+                self.write_singly(
+                    request.items,
+                    format!("the node refuses it as a deployment: {error}"),
+                )
+                .await
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Finds an invalid entry before any is written.
+    async fn check(&self, items: &[BatchItem], at_once: usize) -> Result<(), SyncError> {
+        for part in items.chunks(at_once) {
+            let results = match self.client.check_batch(part.to_vec()).await {
+                Err(error) if is_obstacle(&error) => continue,
+                results => results?,
+            };
+            for (item, result) in part.iter().zip(results) {
+                if let BatchOutcome::Failed { problem } = result.outcome
+                    && problem.status != 404
+                {
+                    return Err(
+                        unavailable(item.key(), &ClientError::Problem(problem.into())).into()
+                    );
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn write_singly(
+        &self,
+        items: Vec<BatchItem>,
+        reason: String,
+    ) -> Result<Option<String>, SyncError> {
+        for item in items {
+            self.guard.check()?;
+            let written = match item {
+                BatchItem::Put { key, value, .. } => self.client.put(&key, value).await.map(drop),
+                delete => self.client.delete(delete.key()).await,
+            };
+            if let Some(error) = written.err().filter(|error| !values::is_absent(error)) {
+                let failed = unavailable(&self.map.spec.cluster, &error);
+                let message = format!(
+                    "{}; a part of the change may be written, since {reason}",
+                    failed.message
+                );
+                return Err(ReadyCondition { message, ..failed }.into());
+            }
+        }
+        Ok(Some(reason))
+    }
+}
+
+fn is_obstacle(error: &ClientError) -> bool {
+    error.code().is_some_and(|code| OBSTACLES.contains(&code))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use tokio::time::Instant;
+    use uuid::Uuid;
+    use wiremock::matchers::{method, path};
+    use wiremock::{Mock, MockServer, ResponseTemplate};
+
+    use super::*;
+
+    fn problem(code: ErrorCode) -> ResponseTemplate {
+        let body =
+            json!({ "type": code.kind(), "title": "", "detail": "no", "status": code.status() });
+        ResponseTemplate::new(code.status())
+            .set_body_raw(body.to_string(), "application/problem+json")
+    }
+
+    #[tokio::test]
+    async fn keys_are_written_singly_only_if_they_cannot_be_a_deployment() {
+        let map = KvsConfigMap::new(
+            "web",
+            serde_json::from_value(json!({ "cluster": "db", "prefix": "a" })).unwrap(),
+        );
+        let ok = |body: Value| ResponseTemplate::new(200).set_body_json(body);
+        let (current, older) =
+            (ok(json!({ "nodes": [], "edges": [], "now": 1 })), problem(ErrorCode::KeyMalformed));
+        for (delivery, refusal, is_single) in [
+            (&current, ErrorCode::SchemaViolated, false),
+            (&current, ErrorCode::DeploymentOvertaken, false),
+            (&current, ErrorCode::PrefixManaged, true),
+            (&current, ErrorCode::UpgradeNeeded, true),
+            (&older, ErrorCode::KeyMalformed, true),
+        ] {
+            let (node, guard) = (MockServer::start().await, LeaseGuard::default());
+            Mock::given(path("/kv/a/_delivery")).respond_with(delivery.clone()).mount(&node).await;
+            Mock::given(path("/kv/a/_deployments"))
+                .respond_with(problem(refusal))
+                .mount(&node)
+                .await;
+            Mock::given(path("/kv/_batch"))
+                .respond_with(ok(json!({ "items": [] })))
+                .mount(&node)
+                .await;
+            let written = ok(json!({ "uuid": Uuid::nil(), "timestamp": 1 }));
+            Mock::given(method("PUT"))
+                .respond_with(written)
+                .expect(u64::from(is_single))
+                .mount(&node)
+                .await;
+            let client = &Client::new(&node.uri(), None).unwrap();
+            let items = items(KeyChanges {
+                put: vec![("a/b".to_owned(), b"1".to_vec())],
+                delete: Vec::new(),
+            })
+            .unwrap();
+            let delivery = deployment::delivery(client, "a").await.unwrap();
+            guard.renew(Instant::now());
+            let result = Writer { client, guard: &guard, map: &map }.write(items, delivery).await;
+            assert_eq!(
+                result.ok().map(|reason| reason.is_some()),
+                is_single.then_some(true),
+                "{refusal:?}"
+            );
+        }
+    }
+}

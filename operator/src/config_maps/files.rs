@@ -1,0 +1,184 @@
+//! `source: files`: deploys an object as `kvs apply` deploys a folder.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use kube::ResourceExt as _;
+use kube::runtime::events::EventType;
+use kvs_cli::deploy::unattended::{Outcome, Permitted, Request};
+use kvs_client::Client;
+use kvs_operator_core::config_map::{self, Copied, Deployed};
+use kvs_operator_core::crd::KvsConfigMap;
+use kvs_operator_core::ready::ReadyCondition;
+use kvs_system::task::spawn_blocking;
+use serde_json::{Value, json};
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+
+use super::access::Access;
+use super::connections::Source;
+use super::worker::{self, Job};
+use super::{RETRYING, SyncError, Synced, deployment, pods};
+use crate::context::Context;
+
+/// For how long an outcome is used again. Changes of schemas, modes and quotas are noticed only after this time.
+const REMEMBERED: Duration = Duration::from_mins(1);
+/// The bytes of a message. An event can have no more.
+const MAX_MESSAGE: usize = 1_000;
+/// The advice of `kvs apply`, and the same for a `KvsConfigMap`.
+const ADVICE: [(&str, &str); 8] = [
+    ("add --allow-mass-delete", "set spec.apply.allowMassDelete"),
+    ("add --allow-wider-access", "set spec.apply.allowWiderAccess"),
+    ("with --stage", "in spec.apply.stage"),
+    ("--parse converts", "`merge: true` in kvs-apply.yaml converts"),
+    ("; pass --follow-links to read it", ""),
+    ("; is a node running there? `kvs status` shows yours, `kvs start` starts one", ""),
+    ("the --timeout of ", ""),
+    ("run the command again", "the operator continues"),
+];
+
+pub(super) struct Applier {
+    workers: Arc<Semaphore>,
+    /// Objects are polled every few seconds, which is not worth a process. The key has all that an outcome follows from.
+    outcomes: Mutex<HashMap<String, (Instant, Outcome)>>,
+}
+
+impl Applier {
+    pub(super) fn new() -> Self {
+        Self { workers: Arc::new(Semaphore::new(worker::CONCURRENCY)), outcomes: Mutex::default() }
+    }
+
+    pub(super) async fn sync(
+        &self,
+        ctx: &Context,
+        map: &KvsConfigMap,
+        source: &Source,
+        object: &Value,
+    ) -> Result<Synced, SyncError> {
+        let (client, prefix) = (source.client().with_optional_session(), &map.spec.prefix);
+        let mut delivery = deployment::delivery(&client, prefix).await?.ok_or_else(|| {
+            ReadyCondition::not_ready(
+                "Refused",
+                "source: files needs nodes of release 0.3 or later",
+            )
+        })?;
+        let request = request(map, source);
+        let (permitted, version) = (request.permitted, &object["metadata"]["resourceVersion"]);
+        let basis = json!([
+            map.uid(),
+            map.metadata.generation,
+            request,
+            version,
+            delivery.current,
+            delivery.drifted
+        ])
+        .to_string();
+        let known = self.outcomes().get(&basis).map(|(_, outcome)| outcome.clone());
+        let outcome = if let Some(known) = known {
+            known
+        } else {
+            let (outcome, node) = Box::pin(self.run(ctx, (map, object), source, request)).await?;
+            match &outcome {
+                Outcome::Equal { deployment, changed, .. }
+                    if *changed || *deployment != delivery.current =>
+                {
+                    delivery = node.full().delivery(prefix, deployment.as_deref(), false).await?;
+                }
+                Outcome::Failed(_) => {}
+                _ => drop(self.outcomes().insert(basis, (Instant::now(), outcome.clone()))),
+            }
+            outcome
+        };
+        let refusal = match outcome {
+            Outcome::Equal { keys, changed, notices, .. } => {
+                // Some are given only for new keys, so the status would lose them at once.
+                if changed && !notices.is_empty() {
+                    ctx.record_event(
+                        map,
+                        EventType::Warning,
+                        "Notice",
+                        message(&notices.join("\n")),
+                    )
+                    .await;
+                }
+                let copied = Copied { keys, changed };
+                let deployed =
+                    Deployed { deployment: deployment::status(&delivery), not_atomic: None };
+                let mut ready = copied.ready(map);
+                if ready.ready {
+                    ready.message = message(&notices.join("\n"));
+                }
+                return Ok(Synced { ready, copied, deployed });
+            }
+            Outcome::NotPermitted(_) if permitted == Permitted::Nothing => {
+                config_map::written_elsewhere(map)
+            }
+            Outcome::NotPermitted(keys) => config_map::keys_taken(map, &Vec::from_iter(&keys)),
+            Outcome::Refused(text) => ReadyCondition::not_ready("Refused", message(&text)),
+            Outcome::Failed(text) => ReadyCondition::not_ready(RETRYING, message(&text)),
+        };
+        Err(refusal.into())
+    }
+
+    /// Also returns a client of the node that the worker has used.
+    async fn run(
+        &self,
+        ctx: &Context,
+        (map, object): (&KvsConfigMap, &Value),
+        source: &Source,
+        request: Request,
+    ) -> Result<(Outcome, Client), SyncError> {
+        let files = config_map::files(map, &config_map::data_of(map.spec.kind, object))?;
+        let cluster =
+            pods::cluster(ctx, &map.namespace().unwrap_or_default(), &map.spec.cluster).await?;
+        let access =
+            Access::of(ctx, &cluster, &pods::best_node(&cluster)?, source.token.clone()).await?;
+        let client = access.client()?.with_session_of(&source.client()).with_optional_session();
+        let job = Job { access, session: client.session(), request };
+        let turn = Arc::clone(&self.workers).acquire_owned().await;
+        ctx.guard.check()?;
+        let running = spawn_blocking(move || {
+            let _turn = turn;
+            job.run(&files)
+                .unwrap_or_else(|error| Outcome::Failed(format!("cannot apply the files: {error}")))
+        });
+        Ok((running.await.unwrap_or_else(|error| Outcome::Failed(error.to_string())), client))
+    }
+
+    fn outcomes(&self) -> MutexGuard<'_, HashMap<String, (Instant, Outcome)>> {
+        let mut outcomes = self.outcomes.lock().unwrap_or_else(PoisonError::into_inner);
+        outcomes.retain(|_, (at, _)| at.elapsed() < REMEMBERED);
+        outcomes
+    }
+}
+
+fn request(map: &KvsConfigMap, source: &Source) -> Request {
+    let options = map.spec.apply.clone().unwrap_or_default();
+    let permitted =
+        match (config_map::is_written_at(source.site.as_ref(), map), config_map::owns_keys(map)) {
+            (false, _) => Permitted::Nothing,
+            (true, false) => Permitted::NewKeys,
+            (true, true) => Permitted::Everything,
+        };
+    Request {
+        prefix: map.spec.prefix.clone(),
+        stage: options.stage,
+        message: deployment::message(map),
+        permitted,
+        allows_mass_delete: options.allow_mass_delete,
+        allows_wider_access: options.allow_wider_access,
+    }
+}
+
+/// A text of `kvs apply` as one line of a status.
+fn message(text: &str) -> String {
+    let mut line = ADVICE
+        .iter()
+        .fold(text.replace('\n', "; "), |line, (flag, field)| line.replace(flag, field));
+    if line.len() > MAX_MESSAGE {
+        line.truncate(line.floor_char_boundary(MAX_MESSAGE));
+        line.push('…');
+    }
+    line
+}
