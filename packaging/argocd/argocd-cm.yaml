@@ -13,7 +13,7 @@ data:
       -- The reasons that pass when another object, node or site is ready.
       local waiting = {
         ClusterAbsent = true, ClusterUnreachable = true, AwaitingOwner = true, NoKeys = true, BatchUnproven = true,
-        Retrying = true,
+        GroupAbsent = true, Retrying = true,
       }
 
       if obj.kind == "KvsBackup" then

@@ -289,7 +289,7 @@ fn permissions_are_removed_before_others_are_added() {
 fn a_missing_group_is_awaited_without_a_request_that_would_be_refused() {
     let is = ObservedUser { missing_groups: vec!["new".into()], ..observed(Some(marked(ID, 1))) };
     assert_eq!(step(&user(IS, json!({ "groups": ["new", "old"] })), &is), "add it to group old");
-    assert_eq!(step(&user(IS, json!({ "groups": ["new"] })), &is), "Refused");
+    assert_eq!(step(&user(IS, json!({ "groups": ["new"] })), &is), "GroupAbsent");
 }
 
 #[test]

@@ -151,7 +151,8 @@ fn health_of_users() {
         (absent, "Progressing"),
         (awaiting_owner(None, "create the user"), "Progressing"),
         (ReadyCondition::not_ready("ClusterUnreachable", "timeout"), "Progressing: timeout"),
-        (ReadyCondition::not_ready("Refused", "no such group"), "Degraded: no such group"),
+        (ReadyCondition::not_ready("GroupAbsent", "no group"), "Progressing: no group"),
+        (ReadyCondition::not_ready("Refused", "too long"), "Degraded: too long"),
     ] {
         check_health(&object, user::status(&typed(&object), &ready, None, NOW), expected);
     }
