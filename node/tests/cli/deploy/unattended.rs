@@ -11,7 +11,7 @@ fn request(permitted: Permitted) -> Request {
 
 fn apply(shop: &Shop, manifest: &str, request: &Request) -> Outcome {
     let file = shop.machine.file("config/kvs-apply.yaml", manifest);
-    let client = Client::new(&shop.url, Some(&shop.run("token create --root"))).unwrap();
+    let client = Client::new(&shop.url, None).unwrap();
     request.run(file.parent().unwrap(), &client)
 }
 
