@@ -229,10 +229,12 @@ impl ConfigMapReconciler<'_> {
                 format!("there is no {kind} {name} in this namespace; the keys stay as they are");
             ReadyCondition::not_ready("ObjectAbsent", text)
         })?;
+        let other_writer = self.connections.other_writer(source, self.map);
         let synced = if self.map.spec.source == ConfigSource::Files {
-            Box::pin(self.applier.sync(self.ctx, self.map, source, &object)).await?
+            Box::pin(self.applier.sync(self.ctx, self.map, source, &object, other_writer)).await?
         } else {
-            Box::pin(entries::sync(&self.ctx.guard, self.map, source, &object)).await?
+            Box::pin(entries::sync(&self.ctx.guard, self.map, source, &object, other_writer))
+                .await?
         };
         if synced.copied.changed {
             self.ctx.metrics.count_step("ConfigMap");

@@ -7,6 +7,7 @@
 mod object;
 mod status;
 mod timestamps;
+mod writers;
 
 #[cfg(test)]
 mod tests;
@@ -16,12 +17,13 @@ use std::time::Duration;
 
 use kvs_types::{Key, ScopeSet};
 
-use crate::crd::{ConfigItem, ConfigSource, KvsConfigMap, ObjectKind, Site};
-use crate::ready::{ReadyCondition, awaiting_owner};
+use crate::crd::{ConfigItem, ConfigSource, KvsConfigMap, ObjectKind};
+use crate::ready::ReadyCondition;
 
 pub use self::object::{HASH, ObjectStep, Store, check_type, data_of, next, release};
 pub use self::status::{Deployed, deployed_status, status};
 pub use self::timestamps::{Position, Timestamps};
+pub use self::writers::other_writer;
 
 /// User of a cluster that can access the prefixes of its `KvsConfigMap`s and nothing else. Each site has its own.
 pub const USER: &str = "kvs-operator:config-maps";
@@ -182,19 +184,6 @@ pub fn owns_keys(map: &KvsConfigMap) -> bool {
     map.spec.adopt || map.status.as_ref().is_some_and(|status| status.last_change.is_some())
 }
 
-/// Only one site writes, since sites with different objects would overwrite each other forever.
-pub fn is_written_at(site: Option<&Site>, map: &KvsConfigMap) -> bool {
-    site.is_none_or(|site| site.owns(map.spec.owner_site.as_deref()))
-}
-
-/// The condition at any other site, while the keys differ from its object.
-pub fn written_elsewhere(map: &KvsConfigMap) -> ReadyCondition {
-    awaiting_owner(
-        map.spec.owner_site.as_deref(),
-        "write the keys, which differ from the object here",
-    )
-}
-
 /// What has to change below the prefix. The first time, keys must not exist yet, unless `spec.adopt` is set.
 pub fn key_changes(
     map: &KvsConfigMap,
@@ -219,19 +208,16 @@ pub fn key_changes(
     })
 }
 
-/// The same at a site.
-pub fn key_changes_at(
-    site: Option<&Site>,
+/// The same, unless there is [another writer](other_writer).
+pub fn key_changes_beside(
+    other_writer: Option<ReadyCondition>,
     map: &KvsConfigMap,
     data: &Data,
     values: &Values,
 ) -> Result<KeyChanges, ReadyCondition> {
-    if is_written_at(site, map) {
-        key_changes(map, data, values)
-    } else if wanted_values(map, data)? == *values {
-        Ok(KeyChanges::default())
-    } else {
-        Err(written_elsewhere(map))
+    match other_writer {
+        Some(other) if wanted_values(map, data)? != *values => Err(other),
+        _ => key_changes(map, data, values),
     }
 }
 

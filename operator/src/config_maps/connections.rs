@@ -88,7 +88,7 @@ pub(super) struct Source {
     client: watch::Receiver<Client>,
     pub(super) token: Option<String>,
     pub(super) store: config_map::Store,
-    pub(super) site: Option<Site>,
+    site: Option<Site>,
     pub(super) copies: Arc<Copies>,
     /// Cancelled once the connection is no longer usable.
     end: CancellationToken,
@@ -130,6 +130,20 @@ impl Connections {
     /// Number of `KvsConfigMap`s whose objects are polled.
     pub(super) fn polled(&self) -> usize {
         self.maps.state_filter(|map| map.0.as_ref().is_ok_and(config_map::is_polled)).len()
+    }
+
+    /// See [`config_map::other_writer`].
+    pub(super) fn other_writer(
+        &self,
+        source: &Source,
+        map: &KvsConfigMap,
+    ) -> Option<ReadyCondition> {
+        let all = maps_of(&self.maps, &ClusterName::of(map));
+        config_map::other_writer(
+            source.site.as_ref(),
+            map,
+            all.iter().filter_map(|map| map.0.as_ref().ok()),
+        )
     }
 
     /// Connects to the cluster unless there is a connection. From then on, changes are followed.

@@ -27,6 +27,7 @@ pub(super) async fn sync(
     map: &KvsConfigMap,
     source: &Source,
     object: &Value,
+    other_writer: Option<ReadyCondition>,
 ) -> Result<Synced, SyncError> {
     // Writes are decided by what the node has now, with the last ones of the operator.
     let (client, prefix) = (source.client().with_optional_session(), &map.spec.prefix);
@@ -34,7 +35,7 @@ pub(super) async fn sync(
     let mut delivery = deployment::delivery(&client, prefix).await?;
     let keys = source.copies.read(&client, map).await?;
     let data = config_map::data_of(map.spec.kind, object);
-    let items = items(config_map::key_changes_at(source.site.as_ref(), map, &data, &keys.values)?)?;
+    let items = items(config_map::key_changes_beside(other_writer, map, &data, &keys.values)?)?;
     let (copied, mut not_atomic) = (Copied { keys: data.len(), changed: !items.is_empty() }, None);
     if copied.changed {
         not_atomic = Writer { client: &client, guard, map }.write(items, delivery).await?;

@@ -55,6 +55,7 @@ impl Applier {
         map: &KvsConfigMap,
         source: &Source,
         object: &Value,
+        other_writer: Option<ReadyCondition>,
     ) -> Result<Synced, SyncError> {
         let (client, prefix) = (source.client().with_optional_session(), &map.spec.prefix);
         let mut delivery = deployment::delivery(&client, prefix).await?.ok_or_else(|| {
@@ -63,8 +64,8 @@ impl Applier {
                 "source: files needs nodes of release 0.3 or later",
             )
         })?;
-        let request = request(map, source);
-        let (permitted, version) = (request.permitted, &object["metadata"]["resourceVersion"]);
+        let request = request(map, other_writer.is_none());
+        let version = &object["metadata"]["resourceVersion"];
         let basis = json!([
             map.uid(),
             map.metadata.generation,
@@ -111,10 +112,10 @@ impl Applier {
                 }
                 return Ok(Synced { ready, copied, deployed });
             }
-            Outcome::NotPermitted(_) if permitted == Permitted::Nothing => {
-                config_map::written_elsewhere(map)
+
+            Outcome::NotPermitted(keys) => {
+                other_writer.unwrap_or_else(|| config_map::keys_taken(map, &Vec::from_iter(&keys)))
             }
-            Outcome::NotPermitted(keys) => config_map::keys_taken(map, &Vec::from_iter(&keys)),
             Outcome::Refused(text) => ReadyCondition::not_ready("Refused", message(&text)),
             Outcome::Failed(text) => ReadyCondition::not_ready(RETRYING, message(&text)),
         };
@@ -153,14 +154,13 @@ impl Applier {
     }
 }
 
-fn request(map: &KvsConfigMap, source: &Source) -> Request {
+fn request(map: &KvsConfigMap, is_writer: bool) -> Request {
     let options = map.spec.apply.clone().unwrap_or_default();
-    let permitted =
-        match (config_map::is_written_at(source.site.as_ref(), map), config_map::owns_keys(map)) {
-            (false, _) => Permitted::Nothing,
-            (true, false) => Permitted::NewKeys,
-            (true, true) => Permitted::Everything,
-        };
+    let permitted = match (is_writer, config_map::owns_keys(map)) {
+        (false, _) => Permitted::Nothing,
+        (true, false) => Permitted::NewKeys,
+        (true, true) => Permitted::Everything,
+    };
     Request {
         prefix: map.spec.prefix.clone(),
         stage: options.stage,

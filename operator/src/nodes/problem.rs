@@ -56,11 +56,14 @@ fn fault(duties: &Duties) -> Option<String> {
     let all = duties.problems.as_ref().filter(|_| duties.departure.is_none())?;
     let lacks_peer = all.iter().any(|one| one.node.is_some());
     let needs_person = |one: &&full::NodeProblem| match one.code() {
-        // Restarts and scaling cause the first two, a `KvsBackup` reports its own failure, and the last is a client's.
+        // Restarts and scaling cause the first two, a `KvsBackup` reports its own failure, and the others are a client's.
+        // One team must not fail the health check of a cluster that all share.
         ProblemCode::Waiting
         | ProblemCode::CutOff
         | ProblemCode::BackupFailed
-        | ProblemCode::CredentialExpiring => false,
+        | ProblemCode::CredentialExpiring
+        | ProblemCode::QuotaNearlyReached
+        | ProblemCode::ShareUsedUp => false,
         // The mirror pauses while half of the nodes restart.
         ProblemCode::MirrorFailing => !lacks_peer,
         _ => one.is_own() && one.severity() != Severity::Note,
@@ -141,6 +144,11 @@ mod tests {
         for (problems, departure, expected) in [
             (json!([site, own("waiting", "warning"), own("draining", "note")]), None, None),
             (json!([own("credential-expiring", "warning")]), None, None),
+            (
+                json!([own("quota-nearly-reached", "warning"), own("share-used-up", "warning")]),
+                None,
+                None,
+            ),
             (json!([own("left", "warning")]), Some("left"), None),
             (
                 json!([own("cut-off", "critical"), away, mirror]),

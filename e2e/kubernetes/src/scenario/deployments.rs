@@ -37,6 +37,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     team.invalid_files_change_nothing().await?;
     team.secret_gets_its_mode().await?;
     team.entries_are_deployed_by_helm().await?;
+    team.second_writer_is_refused().await?;
     team.job_rolls_out().await?;
     Ok(format!(
         "a binding saw {states} states of {CHANGES} changes and none was mixed, while the operator was {} {} times; \
@@ -162,6 +163,15 @@ impl Team {
         release("hosts=1001,host=new,port=2").await?;
         reports(&self.cluster, "entries", "InSync", "was not atomic").await?;
         self.shows("entries/host1000?raw", "new").await
+    }
+
+    async fn second_writer_is_refused(&self) -> Result<(), Failure> {
+        for (name, source) in [("files", "files"), ("text", "configMap")] {
+            let spec = json!({ "prefix": "shop/entries", "source": source, "kind": "Secret", "name": "passwords", "adopt": true });
+            make(&self.cluster, name, spec).await?;
+            reports(&self.cluster, name, "KeysTaken", "KvsConfigMap entries writes").await?;
+        }
+        Ok(())
     }
 
     async fn job_rolls_out(&self) -> Result<(), Failure> {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use kvs_client::{
-    ChangeOp, ChangesOptions, Client, ClientError, DeploymentChange, MAX_ATOMIC_KEYS,
+    ChangeOp, ChangesOptions, Client, ClientError, DeploymentChange, MAX_ATOMIC_KEYS, Value,
 };
 use kvs_types::Mode;
 use kvs_types::metadata::{Class, Permission};
@@ -78,6 +78,35 @@ pub(super) async fn disclosures(
         }
     }
     Ok(reasons)
+}
+
+/// A reason if a private mode loses its last key while an open key appears, as when the file of a secret is renamed.
+/// `is_renamed` gets the deleted value and the new one.
+pub(super) fn renamed_secret(
+    plan: &Plan<'_>,
+    is_renamed: fn(&Value, &Value) -> bool,
+) -> Option<String> {
+    let stage = plan.stage;
+    let protector = |key| {
+        stage
+            .mode_of(key)
+            .filter(|(_, mode)| !mode.allows(Class::Others, Permission::Read))
+            .map(|(above, _)| above)
+    };
+    let used: BTreeSet<_> = stage.values.keys().filter_map(|key| protector(key)).collect();
+    // A longer plan is refused anyway.
+    let changes = || plan.changes.iter().take(MAX_ATOMIC_KEYS);
+    let open: Vec<_> =
+        changes().filter(|it| it.before.is_none() && protector(it.key).is_none()).collect();
+    changes().find_map(|deleted| {
+        let (above, old) = (protector(deleted.key).filter(|above| !used.contains(above))?, &deleted.before?.value);
+        let created = open.iter().find(|it| it.after.is_some_and(|new| is_renamed(old, new)))?;
+        Some(format!(
+            "the mode of {above} loses its last key, and does not protect the new key {}; if a file was renamed, correct \
+             `modes`, and otherwise remove that mode",
+            created.key
+        ))
+    })
 }
 
 /// Reports each mode that is meant for a group, while its key has none. Applications would silently lack those values.

@@ -17,6 +17,7 @@ use super::state::{Caller, State};
 use super::target::{Retention, Target};
 use super::writer::new_id;
 use super::{access, violations};
+use crate::difference::is_same;
 use crate::format::{self, shell_word};
 use crate::remote::Remote;
 use crate::{CommandResult, Failure, output};
@@ -153,6 +154,7 @@ impl<'a> Review<'a> {
         let mut reasons = access::overrides(self.client, plan, &options).await?;
         if !self.allowed.access.wider {
             reasons.extend(access::disclosures(self.client, plan).await?);
+            reasons.extend(access::renamed_secret(plan, is_same));
         }
         Ok(reasons)
     }

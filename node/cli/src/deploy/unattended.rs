@@ -10,14 +10,15 @@ use serde::{Deserialize, Serialize};
 use super::delivery::WaitOptions;
 use super::git::Git;
 use super::interruption::Interruption;
-use super::manifest;
-use super::refusals::{Allowed, AllowedAccess};
+use super::plan::Plan;
+use super::refusals::{self, Allowed, AllowedAccess};
 use super::review::{self, Origin, Review};
 use super::rollout::Rollout;
 use super::source::{Purpose, SourceOptions, read_manifest};
 use super::state::Caller;
 use super::target::{Target, parse_prefix};
 use super::writer::Writer;
+use super::{access, manifest};
 use crate::import::folder::Secrets;
 use crate::remote::Remote;
 use crate::{Failure, block_on, output};
@@ -25,6 +26,8 @@ use crate::{Failure, block_on, output};
 /// The caller tries again, and the next run continues where this one has ended.
 const WAIT: WaitOptions = WaitOptions { wait: None, timeout: Duration::seconds(3) };
 const TIMEOUT: Duration = Duration::seconds(20);
+/// The keys that a message names.
+const NAMED: usize = 5;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Request {
@@ -108,7 +111,7 @@ impl Request {
             return Ok(Outcome::NotPermitted(replaced));
         }
         if let Err(refusal) =
-            review::refuse(review.reasons(plans, None).await?, "Nothing was changed.")
+            review::refuse(self.reasons(&review, plans).await?, "Nothing was changed.")
         {
             return Ok(Outcome::Refused(refusal.to_string()));
         }
@@ -119,6 +122,34 @@ impl Request {
         let deployment = client.full().delivery(&self.prefix, None, false).await?.current;
         let keys = target.stages.iter().map(|stage| stage.values.len()).sum();
         Ok(Outcome::Equal { deployment, keys, changed, notices: Vec::new() })
+    }
+
+    /// Those of the command, and what its user would have seen in the plan.
+    async fn reasons(
+        &self,
+        review: &Review<'_>,
+        plans: &[Plan<'_>],
+    ) -> Result<Vec<String>, Failure> {
+        let mut reasons = review.reasons(plans, None).await?;
+        for plan in plans {
+            if reasons.is_empty() && !self.allows_wider_access {
+                reasons.extend(access::renamed_secret(plan, |_, _| true));
+            }
+            let deleted: Vec<_> = plan
+                .changes
+                .iter()
+                .filter(|it| it.after.is_none())
+                .map(|it| it.key)
+                .take(NAMED)
+                .collect();
+            if !self.allows_mass_delete
+                && !deleted.is_empty()
+                && refusals::mass_delete(plan).is_some()
+            {
+                reasons.push(format!("the keys without a file include {}", deleted.join(", ")));
+            }
+        }
+        Ok(reasons)
     }
 
     fn read(&self, folder: &Path) -> Result<Target, Failure> {

@@ -3,7 +3,7 @@
 use kvs_cli::deploy::unattended::{Outcome, Permitted, Request};
 use kvs_client::Client;
 
-use super::Shop;
+use super::{Shop, prints};
 
 fn request(permitted: Permitted) -> Request {
     Request { prefix: "shop".to_owned(), permitted, ..Request::default() }
@@ -51,7 +51,7 @@ fn a_manifest_reaches_neither_other_prefixes_nor_other_files() {
         ("stages: [{prefix: blog, name: shop}]", "has the prefix blog, and not shop"),
         ("schemas: {tax: ../outside.json}", "outside the folder"),
         ("read: {sops: true}", "no key of SOPS"),
-        ("ignore: [cart, tax]", "--allow-mass-delete"),
+        ("ignore: [cart, tax]", "include shop/cart, shop/tax"),
     ] {
         let outcome = apply(&shop, manifest, &request(Permitted::Everything));
         assert!(matches!(&outcome, Outcome::Refused(text) if text.contains(reason)), "{outcome:?}");
@@ -60,4 +60,19 @@ fn a_manifest_reaches_neither_other_prefixes_nor_other_files() {
         apply(&shop, "stages: [{prefix: blog}, {prefix: shop}]", &request(Permitted::Everything));
     assert!(matches!(outcome, Outcome::Equal { changed: false, .. }), "{outcome:?}");
     assert!(shop.listed("blog", "id").is_empty());
+}
+
+#[test]
+fn a_renamed_secret_does_not_escape_its_mode() {
+    let (shop, manifest) = (Shop::applied(), "{modes: {db: cdwr--------}, ignore: [db]}");
+    shop.write([("db", "hunter2"), ("kvs-apply.yaml", "modes: {db: cdwr--------}")]);
+    shop.apply("").success();
+    shop.write([("database", "hunter2"), ("kvs-apply.yaml", manifest)]);
+    let reason = "does not protect the new key shop/database";
+    prints(&shop.apply("").code(1), [reason]);
+    // The command has a reader for its notice, and accepts another value as earlier releases did.
+    shop.write([("database", "hunter3")]);
+    let outcome = apply(&shop, manifest, &request(Permitted::Everything));
+    assert!(matches!(&outcome, Outcome::Refused(text) if text.contains(reason)), "{outcome:?}");
+    prints(&shop.apply("").success(), ["applies to no key"]);
 }

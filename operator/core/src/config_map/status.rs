@@ -44,6 +44,8 @@ pub fn deployed_status(
     now: UnixMillis,
 ) -> KvsConfigMapStatus {
     let (mut status, mut ready) = (map.status.clone().unwrap_or_default(), ready.clone());
+    // Its counts are not read while object and keys differ, and only complete ones stay true.
+    status.deployment.take_if(|last| !last.awaited.is_empty());
     let mut delivered = ReadyCondition::not_ready(ready.reason, "");
     if let Some((Copied { keys, changed }, Deployed { deployment, not_atomic })) = synced {
         if changed || status.last_change.is_none() {

@@ -3,7 +3,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::*;
-use crate::crd::{DeploymentStatus, KvsConfigMapStatus};
+use crate::crd::{DeploymentStatus, KvsConfigMapStatus, Site};
 use crate::status::time;
 
 const NOW: UnixMillis = UnixMillis(1_000_000);
@@ -388,7 +388,7 @@ fn only_the_owner_site_writes_keys() {
     let writes = |name: &str, owner: Option<&str>, values: &Values| {
         let site = Site { name: name.into(), join: name != "fra", ..Site::default() };
         let map = map(json!({ "source": "configMap", "ownerSite": owner }));
-        let changes = key_changes_at(Some(&site), &map, &data, values);
+        let changes = key_changes_beside(other_writer(Some(&site), &map, []), &map, &data, values);
         changes.map(|changes| changes.put.len()).map_err(|ready| ready.reason)
     };
     for (owner, writer, other) in [(None, "fra", "iad"), (Some("iad"), "iad", "fra")] {
@@ -489,5 +489,32 @@ fn items_put_files_into_folders_but_never_outside() {
     assert_eq!(at("prod/a.yaml").unwrap(), bytes(&[("prod/a.yaml", "1")]));
     for path in ["../a", "prod/../../a", "/a", "."] {
         assert_eq!(reason(at(path)).0, "InvalidName", "{path}");
+    }
+}
+
+#[test]
+fn an_unconfirmed_deployment_leaves_the_status_once_its_counts_are_no_longer_read() {
+    let mut of = synced(map(json!({ "source": "files" })));
+    of.status.as_mut().unwrap().deployment =
+        Some(DeploymentStatus { awaited: vec!["db-1".to_owned()], ..Default::default() });
+    assert_eq!(status(&of, &ReadyCondition::not_ready("Refused", ""), None, NOW).deployment, None);
+}
+
+#[test]
+fn of_two_with_overlapping_prefixes_only_the_older_one_writes() {
+    let own = synced(map(json!({ "source": "files" })));
+    for (source, prefix, is_rival) in [
+        ("files", "shop/web", true),
+        ("configMap", "shop", true),
+        ("configMap", "shop/web/a", true),
+        ("files", "shop/website", false),
+        ("cluster", "shop/web", false),
+    ] {
+        let mut older = map(json!({ "source": source, "prefix": prefix }));
+        older.metadata.name = Some("first".to_owned());
+        assert_eq!(other_writer(None, &own, [&older, &own]), None, "it has never written");
+        let older = synced(older);
+        assert_eq!(other_writer(None, &own, [&older, &own]).is_some(), is_rival, "{prefix}");
+        assert_eq!(other_writer(None, &older, [&older, &own]), None);
     }
 }
