@@ -71,7 +71,7 @@ pub enum PeerRoute {
     /// Handles a command of the operator, such as to leave the cluster. Called `duty` on the wire, and so are its
     /// types.
     OperatorCommand,
-    /// Handles a request of the operator to the HTTP API about accounts or backups.
+    /// Handles a request of the operator to the HTTP API about accounts, quotas or backups.
     Relay,
     /// Returns what the node has seen of each node's writes.
     Seen,
