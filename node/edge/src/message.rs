@@ -179,7 +179,7 @@ pub struct Profile {
     /// Whether its release confirms deployments.
     #[serde(default, skip_serializing_if = "is_default")]
     pub confirms: bool,
-    /// While the edge has an error, the pulled prefixes that have not been current since its start. Its disk may be a
+    /// While the edge cannot catch up, the pulled prefixes that have not been current since its start. Its disk may be a
     /// snapshot from before its confirmations.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unverified: Vec<String>,

@@ -389,6 +389,15 @@ impl<H: Host> Mirror<H> {
         status.pending_writes = self.refused.len() as u64;
         status.is_change_held = self.transition.needs_person;
         let behind = self.is_catching_up.then(|| "the edge is catching up with the hub".to_owned());
+        self.obstacle()
+            .or(behind)
+            .or_else(|| self.host.route_problem())
+            .or_else(|| self.reported.as_ref()?.problem())
+    }
+
+    /// The most important problem that can keep the edge from catching up.
+    fn obstacle(&self) -> Option<String> {
+        let status = &self.state.status;
         let cut_off = "the node of the hub that answers reaches no other, and may lack changes";
         let cut_off = self.is_hub_cut_off.then(|| cut_off.to_owned());
         let fault = self.lasting_fault.as_ref().map(Fault::to_string);
@@ -402,9 +411,6 @@ impl<H: Host> Mirror<H> {
             .or_else(|| self.clone_problem())
             .or(kept)
             .or(cut_off)
-            .or(behind)
-            .or_else(|| self.host.route_problem())
-            .or_else(|| self.reported.as_ref()?.problem())
     }
 
     pub async fn save(&mut self) -> Result<(), Fault> {

@@ -56,8 +56,8 @@ impl Reported {
 impl<H: Host> Mirror<H> {
     pub(super) async fn report_if_due(&mut self) -> Result<(), Fault> {
         let (error, uptime) = (self.problem(), self.host.uptime());
-        // Without an error, the edge is current in a moment, which is not worth two reports.
-        let unverified = if error.is_some() { self.unverified() } else { Vec::new() };
+        // Without an obstacle, the edge is current in a moment, which is not worth two reports.
+        let unverified = if self.obstacle().is_some() { self.unverified() } else { Vec::new() };
         let profile = Profile { unverified, ..self.profile() };
         // After an interruption, the hub mostly has the profile, and asks for it otherwise.
         let has_new_profile = self.reported.as_ref().map_or(self.state.contact.is_none(), |last| {
