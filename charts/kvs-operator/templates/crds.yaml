@@ -1259,7 +1259,7 @@ spec:
                     description: |-
                       Restores a backup onto the first disk before any node starts; the other nodes sync
                       from the first one. If the cluster has disks already, they are used instead, and the condition
-                      `RestoreSkipped` reports that. With `config.join_only`, no restore begins.
+                      `RestoreSkipped` reports that. A site with `config.join_only` restores nothing.
                     properties:
                       claimName:
                         description: >-

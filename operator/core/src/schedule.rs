@@ -150,11 +150,9 @@ fn ready(schedule: &KvsBackupSchedule, own: &[&KvsBackup], now: UnixMillis) -> R
         ReadyCondition::not_ready(reason, format!("{name}: {}", said(one).unwrap_or_default()))
     };
     match (stuck, last) {
-        // Like a hibernated cluster, it is as its spec asks, and must not fail the wait of Helm or Flux.
-        _ if schedule.spec.suspend => ReadyCondition {
-            message: "spec.suspend is true".to_owned(),
-            ..ReadyCondition::ready("Suspended")
-        },
+        _ if schedule.spec.suspend => {
+            ReadyCondition::not_ready("Suspended", "spec.suspend is true")
+        }
         (Some(one), _) => because_of("BackupWaits", one),
         (None, Some(one)) if phase(one) == BackupPhase::Failed => because_of("LastFailed", one),
         _ => ReadyCondition::ready("Scheduled"),

@@ -517,7 +517,7 @@ pub(super) static ALL: &[Scenario] = &[
         name: "backups",
         criteria: "KvsBackups with the operator killed or stopped as each is created: each backup is made once or \
                    reported as failed; a schedule makes one at a time and keeps the specified number; \
-                   a download; backups on a volume start a cluster, unless it has join_only",
+                   a download; backups on a volume start a cluster, also with join_only",
         gate: false,
         requires: &[Requirement::Plugin],
         run: |testbed, namespace| Box::pin(backups::run(testbed, namespace)),

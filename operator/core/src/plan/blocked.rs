@@ -23,8 +23,6 @@ pub enum BlockedReason {
         is_site: bool,
         has_backup: bool,
     },
-    /// There are no disks, and `join_only` forbids the restore of `spec.bootstrap`.
-    RestoreForbidden,
     /// A person has made this node of a site leave.
     NodeLeft(Ordinal),
     /// A person has made all nodes of a site leave.
@@ -95,7 +93,7 @@ impl BlockedReason {
             Self::ClusterFileUnusable(_) => "IdentityUnusable",
             Self::DataLost(_) => "DataLost",
             Self::AwaitingLink => "AwaitingLink",
-            Self::JoinOnly { .. } | Self::RestoreForbidden => "JoinOnly",
+            Self::JoinOnly { .. } => "JoinOnly",
             Self::NodeLeft(_) => "NodeLeft",
             Self::SiteLeft => "SiteLeft",
             Self::RotationRefused => "RotationRefused",
@@ -157,7 +155,6 @@ impl BlockedReason {
                 | Self::ClusterFileRequired(_)
                 | Self::ClusterFileUnusable(_)
                 | Self::JoinOnly { .. }
-                | Self::RestoreForbidden
                 | Self::DataLost(_)
                 | Self::NodeLeft(_)
                 | Self::SiteLeft
@@ -193,10 +190,6 @@ impl fmt::Display for BlockedReason {
                  missing: create it from your copy or from that of another site; to start a new store, remove the setting"
             ),
             Self::JoinOnly { is_site, has_backup } => join_only(f, *is_site, *has_backup),
-            Self::RestoreForbidden => f.write_str(
-                "spec.config.join_only forbids a restore: remove the setting if spec.bootstrap names the right backup; \
-                 otherwise bring a disk back, or create the KvsCluster again with another backup",
-            ),
             Self::ClusterFileUnusable(why) => {
                 write!(f, "the Secret with the cluster file cannot be used: {why}")
             }

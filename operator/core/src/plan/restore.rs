@@ -21,9 +21,9 @@ pub(super) fn restore_first_disk(view: &ClusterView<'_>) -> Option<Plan> {
         return Some(wait(BlockedReason::PodTerminating(*last)));
     }
     let Some((first, _)) = observed.claims.first_key_value() else {
-        if view.desired.join_only {
-            // The backup may be far older than the lost store. A site copies the data of another one instead.
-            return (!view.desired.is_site).then(|| wait(BlockedReason::RestoreForbidden));
+        if view.desired.join_only && view.desired.is_site {
+            // The backup may be far older than the store, so a site copies the data of another one instead.
+            return None;
         }
         return Some(Plan::step(
             OperationKind::Start,

@@ -40,8 +40,10 @@ pub(super) fn state(view: &ClusterView<'_>) -> StoreState {
     }
 }
 
+/// A cluster that restores a backup never starts empty anyway. With `join_only`, a site restores none.
 fn forbids_empty_store(view: &ClusterView<'_>) -> bool {
-    view.desired.join_only && !is_loss_accepted(view)
+    let restores = view.desired.backup.is_some() && !view.desired.is_site;
+    view.desired.join_only && !restores && !is_loss_accepted(view)
 }
 
 fn has_members(view: &ClusterView<'_>) -> bool {

@@ -98,7 +98,7 @@ fn suspended_schedule_creates_nothing() {
     let decision = at(&every_minute(json!({ "suspend": true })), &[backup("old", HOUR, Succeeded)]);
     assert_eq!((decision.create, decision.status.next), (None, None));
     assert_eq!(decision.status.conditions[0].reason, "Suspended");
-    assert_eq!(decision.status.conditions[0].status, "True");
+    assert_eq!(decision.status.conditions[0].status, "False");
 }
 
 #[test]

@@ -83,7 +83,7 @@ async fn start_with_volume(cluster: &Cluster) -> Result<i32, Failure> {
     Ok(replicas)
 }
 
-/// The restore begins only once `join_only` is removed.
+/// `join_only` must not prevent the restore, since the cluster is no site.
 async fn start_from(cluster: &Cluster, target: &str, name: &str) -> Result<(), Failure> {
     let key = json!({
         "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "age" },
@@ -93,8 +93,6 @@ async fn start_from(cluster: &Cluster, target: &str, name: &str) -> Result<(), F
     let backup = json!({ "target": target, "name": name, "secretName": "age" });
     let spec = json!({ "replicas": 1, "bootstrap": { "fromBackup": backup }, "config": { "join_only": true } });
     cluster.create_from(RESTORED, spec).await?;
-    cluster.wait_for_condition("Degraded", "True", "forbids a restore", WITHIN).await?;
-    cluster.change_spec(json!({ "config": { "join_only": null } })).await?;
     cluster.wait_until_settled(1, WITHIN).await?;
     let value = cluster.kvs(&["get", "saved"]).await?;
     expect(value.trim() == "4711", || format!("restored from {target}: {value}"))?;

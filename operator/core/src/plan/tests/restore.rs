@@ -148,10 +148,9 @@ fn cancelled_restore_is_ignored() {
 }
 
 #[test]
-fn join_only_starts_no_restore_but_finishes_one() {
+fn join_only_does_not_prevent_the_restore_of_a_cluster_that_is_no_site() {
     let join_only = DesiredState { join_only: true, ..from_backup() };
-    let anew = plan(&join_only, &empty());
-    assert_eq!((blocked(&anew), anew.step, anew.set), (vec!["JoinOnly"], None, None));
+    assert!(matches!(plan(&join_only, &empty()).step, Some(Step::CreateFirstClaim { .. })));
     let restored = restoring(restore_pod(Some(Outcome::Succeeded)));
     assert_eq!(plan(&join_only, &restored).step, step(&restored));
 }
