@@ -158,7 +158,7 @@ deny: ## check the licences, sources and duplicates of dependencies
 e2e-gate: ## run the short scenarios on a real Kubernetes cluster
 	@$(E2E) --gate
 
-# It builds the same four programs as `make e2e`. With fewer, cargo would select other features and build them again.
+# The scenarios with PROFILE=quick build the same four programs. With fewer, cargo would select other features and build them again.
 # The registry has a capital letter, as in the release workflow of an owner with such a name.
 test-release: export DIST := $(CURDIR)/dist/quick
 test-release: export PROFILE := quick
