@@ -192,7 +192,7 @@ fuzz: setup ## fuzz the codecs and parsers: make fuzz SECONDS=600 (per target)
 	@node/fuzz/run $(SECONDS)
 	@scripts/clients fuzz $(SECONDS)
 
-bench: ## compare KVS with etcd, Consul, Redis and NATS, and write docs/benchmarks.md
+bench: ## compare KVS with etcd, Consul, Redis and NATS, and write docs/reference/benchmarks.md
 	@scripts/setup bench peers
 	@bench/peers/install.sh
 	@bench/run

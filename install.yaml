@@ -1404,7 +1404,7 @@ spec:
                     description: |-
                       Access to the S3 of `backup_target`. Omitted settings are taken from the standard AWS variables,
                       such as `AWS_ENDPOINT_URL`, `AWS_REGION`, `AWS_ACCESS_KEY_ID` and `AWS_WEB_IDENTITY_TOKEN_FILE`;
-                      `docs/backup.md` lists them in order of precedence.
+                      `docs/operate/backup.md` lists them in order of precedence.
                     properties:
                       access_key_id:
                         description: Id of the key that signs requests.

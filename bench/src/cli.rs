@@ -17,7 +17,7 @@ pub struct Cli {
     /// Scenarios to run and print [default: run those of the benchmark page, and write it]
     pub scenarios: Vec<Scenario>,
     /// File to write the benchmark page to
-    #[arg(long, default_value = "docs/benchmarks.md", conflicts_with = "scenarios")]
+    #[arg(long, default_value = "docs/reference/benchmarks.md", conflicts_with = "scenarios")]
     pub page: PathBuf,
     #[command(flatten)]
     pub options: Options,

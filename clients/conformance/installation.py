@@ -53,7 +53,7 @@ def shell(tmp_path, cluster):
 def examples(folder, language):
     """The complete programs of a README, the first of which is in the manual too, and those of the last release."""
     earlier = ["git", "show", f"{os.environ['KVS_RELEASE_COMMIT']}:{folder}/README.md"]
-    pages = [(ROOT / page).read_text() for page in (f"{folder}/README.md", "docs/clients.md")]
+    pages = [(ROOT / page).read_text() for page in (f"{folder}/README.md", "docs/develop/clients.md")]
     pages.append(subprocess.check_output(earlier, cwd=ROOT, text=True))
     blocks, [shown], released = (re.findall(rf"(?ms)^```{language}\n(.*?)^```$", page) for page in pages)
     assert shown in blocks[0] and released

@@ -1,5 +1,5 @@
 # Plans the folder `config` on each pull request, and applies it after the merge.
-# Copy this file to .github/workflows/config.yaml. "Deploy from CI" in docs/deploy.md describes the users and variables.
+# Copy this file to .github/workflows/config.yaml. "Deploy from CI" in docs/manage/deploy.md describes the users and variables.
 name: Configuration
 
 on:

@@ -4,7 +4,7 @@
 #   for name in kvs-system shop billing; do kubectl create namespace $name; done
 #   kubectl apply --server-side -f crds/
 #
-# Then install it, with the images that docs/install-kubernetes.md describes:
+# Then install it, with the images that docs/operate/install-kubernetes.md describes:
 #
 #   helm install kvs-operator charts/kvs-operator -n kvs-system -f examples/kubernetes/namespaced.yaml \
 #     --set image.repository=registry.example.org/kvs-operator,nodeImage=registry.example.org/kvs:0.4.0

@@ -383,7 +383,7 @@ settings! {
 
         /// Access to the S3 of `backup_target`. Omitted settings are taken from the standard AWS variables,
         /// such as `AWS_ENDPOINT_URL`, `AWS_REGION`, `AWS_ACCESS_KEY_ID` and `AWS_WEB_IDENTITY_TOKEN_FILE`;
-        /// `docs/backup.md` lists them in order of precedence.
+        /// `docs/operate/backup.md` lists them in order of precedence.
         backup_s3: BackupS3 {
             /// URL of the server: https, or http on this machine. Default: `AWS_ENDPOINT_URL`, or Amazon's
             /// server for the region.

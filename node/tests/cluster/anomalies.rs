@@ -1,5 +1,5 @@
 //! What clients can see from outside, while nodes are killed, frozen, cut off and emptied, keys expire, tombstones
-//! are purged and clocks jump. Most clients send every request to a random node. The promises are those of `docs/consistency.md`:
+//! are purged and clocks jump. Most clients send every request to a random node. The promises are those of `docs/concepts/consistency.md`:
 //!
 //! - A client with a session reads nothing older than it has read or written, and its writes replace both.
 //! - A client that stays with one node is never refused because of another node.

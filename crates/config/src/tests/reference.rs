@@ -1,4 +1,4 @@
-//! `docs/configuration.md`: its tables are generated from the settings.
+//! `docs/reference/configuration.md`: its tables are generated from the settings.
 
 use std::fmt::Write as _;
 
@@ -6,7 +6,7 @@ use crate::field::{self, Field};
 use crate::reload::reloadable;
 use crate::settings::{FIELDS, GROUPS};
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/configuration.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/configuration.md");
 /// The heading above the generated part.
 const BEGIN: &str = "\n## Settings\n";
 /// Headings, each with the setting that it stands above.
@@ -64,7 +64,7 @@ fn generated_tables_of_the_manual_are_committed() {
     }
     assert!(
         committed == current,
-        "docs/configuration.md does not have the settings as they are; run this test with KVS_UPDATE=1"
+        "docs/reference/configuration.md does not have the settings as they are; run this test with KVS_UPDATE=1"
     );
 }
 

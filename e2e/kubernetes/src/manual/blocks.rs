@@ -2,11 +2,11 @@
 
 use super::Block;
 
-const OPERATE: &str = "docs/operate-kubernetes.md";
-const RECOVERY: &str = "docs/recovery-kubernetes.md";
-const SITES: &str = "docs/sites-kubernetes.md";
-const EDGES: &str = "docs/edges-kubernetes.md";
-const INSTALL: &str = "docs/install-kubernetes.md";
+const OPERATE: &str = "docs/operate/kubernetes.md";
+const RECOVERY: &str = "docs/repair/recovery-kubernetes.md";
+const SITES: &str = "docs/operate/sites-kubernetes.md";
+const EDGES: &str = "docs/operate/edges-kubernetes.md";
+const INSTALL: &str = "docs/operate/install-kubernetes.md";
 
 const fn at(page: &'static str, heading: &'static str, index: usize) -> Block<'static> {
     Block { page, heading, index }
@@ -22,7 +22,7 @@ macro_rules! run_by_scenarios {
 }
 
 run_by_scenarios! {
-    DEPLOY_FOLDER = at("docs/gitops.md", "Deploy a folder", 0);
+    DEPLOY_FOLDER = at("docs/manage/gitops.md", "Deploy a folder", 0);
     OVERRIDE = at(OPERATE, "Override the safety checks", 0);
     SCALE = at(OPERATE, "Change the number of nodes", 0);
     BACK_UP = at(OPERATE, "Back up", 0);
@@ -35,8 +35,8 @@ run_by_scenarios! {
     INVITE_LOST_SITE = at(RECOVERY, "Recover a site", 0);
     REJOIN_SITE = at(RECOVERY, "Recover a site", 1);
 
-    FIRST_SITE = at("docs/sites.md", "Join two Kubernetes clusters", 0);
-    SECOND_SITE = at("docs/sites.md", "Join two Kubernetes clusters", 1);
+    FIRST_SITE = at("docs/operate/sites.md", "Join two Kubernetes clusters", 0);
+    SECOND_SITE = at("docs/operate/sites.md", "Join two Kubernetes clusters", 1);
     INVITE_LINUX = at(SITES, "The invitation", 0);
     ROTATE_AT_SITES = at(SITES, "Rotate the secret", 0);
     REMOVE_SITE = at(SITES, "Remove a site", 0);
@@ -60,11 +60,11 @@ pub(super) const EXCERPTS: &[(Block<'static>, &str)] = &[
     (at("README.md", "Kalzu KVS", 2), "smallest.yaml"),
     (at(OPERATE, "Give applications access", 0), "user.yaml"),
     (at(OPERATE, "Give programs files or variables", 0), "config-map.yaml"),
-    (at("docs/gitops.md", "Deploy a folder", 1), "gitops/team.yaml"),
+    (at("docs/manage/gitops.md", "Deploy a folder", 1), "gitops/team.yaml"),
     (at(RECOVERY, "Restore a backup", 0), "from-backup.yaml"),
-    (at("docs/access.md", "Kubernetes ServiceAccounts", 0), "application.yaml"),
+    (at("docs/operate/access.md", "Kubernetes ServiceAccounts", 0), "application.yaml"),
 ];
 
 /// The page whose shell blocks `quickstart-test` runs, all in one shell, because they start a Kubernetes of their own.
 #[cfg(test)]
-pub(super) const QUICKSTART: &str = "docs/quickstart-kubernetes.md";
+pub(super) const QUICKSTART: &str = "docs/start/quickstart-kubernetes.md";

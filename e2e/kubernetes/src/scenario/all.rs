@@ -79,14 +79,14 @@ pub(super) static ALL: &[Scenario] = &[
     Scenario {
         name: "quickstart",
         criteria: "`make kubernetes` on a cluster of its own, with a KUBECONFIG that stays untouched: the commands \
-                   that it prints and those of docs/quickstart-kubernetes.md work, and running it again keeps the data",
+                   that it prints and those of docs/start/quickstart-kubernetes.md work, and running it again keeps the data",
         gate: false,
         requires: &[Requirement::LocalCluster],
         run: |_testbed, _namespace| Box::pin(scripts::run("quickstart-test")),
     },
     Scenario {
         name: "install-pages",
-        criteria: "the commands of docs/install-kubernetes.md and of the charts' pages, on a second Kubernetes: a \
+        criteria: "the commands of docs/operate/install-kubernetes.md and of the charts' pages, on a second Kubernetes: a \
                    cluster keeps serving without the operator, and each newly installed operator starts a new one",
         gate: false,
         requires: &[Requirement::Helm, Requirement::Machines],
@@ -94,7 +94,7 @@ pub(super) static ALL: &[Scenario] = &[
     },
     Scenario {
         name: "edges-page",
-        criteria: "the commands of docs/edges-kubernetes.md: a pod reads from the edge on its machine, and a KvsCluster \
+        criteria: "the commands of docs/operate/edges-kubernetes.md: a pod reads from the edge on its machine, and a KvsCluster \
                    pulls and pushes",
         gate: false,
         requires: &[Requirement::Helm],

@@ -27,7 +27,7 @@ export function AuditList({ log: { head, entries }, nodes }: { log: AuditLog; no
       <h2 id="audit">Audit log</h2>
       <p class="soft">
         What this node recorded last. To prove that nobody altered the log, run{" "}
-        <DocsReference page="audit.md#verify-it">
+        <DocsReference page="operate/audit.md#verify-it">
           <code>kvs audit verify</code>
         </DocsReference>
         .

@@ -70,7 +70,7 @@ function Facts({ status, newest, isListed }: { status: BackupStatus; newest: Bac
           </>
         ) : (
           <>
-            none on this node: <DocsReference page="backup.md#create-a-backup">set one</DocsReference>
+            none on this node: <DocsReference page="operate/backup.md#create-a-backup">set one</DocsReference>
           </>
         )}
       </dd>

@@ -36,7 +36,7 @@ export function NodeTable({ snapshot }: { snapshot: Snapshot }) {
       {snapshot.cluster === null && (
         <p class="soft">
           This node runs without a cluster (<code>clustering_enabled: false</code>), so a backup is the only other copy
-          of its data. <DocsReference page="operate-linux.md#form-a-cluster">Form a cluster</DocsReference>
+          of its data. <DocsReference page="operate/linux.md#form-a-cluster">Form a cluster</DocsReference>
         </p>
       )}
     </section>

@@ -17,7 +17,7 @@ export function PurgeStatus({ snapshot }: { snapshot: Snapshot }) {
         </p>
       )}
       <p>
-        <DocsReference page="consistency.md#deletes">How deletes work</DocsReference>
+        <DocsReference page="concepts/consistency.md#deletes">How deletes work</DocsReference>
       </p>
     </section>
   );

@@ -14,7 +14,7 @@ export function Prose({ children }: { children: string }) {
   );
 }
 
-/** Names a page below docs/, such as `backup.md#restore`. It is no link, because the documentation has no address. */
+/** Names a page below docs/, such as `operate/backup.md#restore`. It is no link, because the documentation has no address. */
 export function DocsReference({ page, children }: { page: string; children: ComponentChildren }) {
   return (
     <>

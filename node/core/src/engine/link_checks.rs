@@ -135,7 +135,7 @@ fn explain(refusal: &Refusal, by: RefusedBy, site: &SiteName) -> Option<String> 
     let forgotten = |site: &str, at: &str| {
         format!(
             "{site} was removed from the cluster, according to {at}. It keeps its data; {}, unless the \
-             removal was a mistake (see docs/recovery.md)",
+             removal was a mistake (see docs/repair/recovery.md)",
             advice(site)
         )
     };

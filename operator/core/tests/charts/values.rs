@@ -36,7 +36,7 @@ fn told(text: &str) -> Vec<Told> {
 const HEAD: &str = "# kvs-operator
 
 The operator of Kalzu KVS, a replicated key-value store. It creates clusters from `KvsCluster` objects and changes them
-safely. First [build the images](../../docs/install-kubernetes.md#with-images-of-your-own), and push them to a registry
+safely. First [build the images](../../docs/operate/install-kubernetes.md#with-images-of-your-own), and push them to a registry
 or load them into the machines. Then install the chart:
 
 ```sh
@@ -47,21 +47,21 @@ If the images are in a registry, set `image.repository` and `nodeImage` as well.
 
 - **Definitions** (`crds.install`) are part of the release. They stay when it is uninstalled, as do clusters and disks.
 - **If you installed `install.yaml`**, one command
-  [moves the operator to Helm](../../docs/install-kubernetes.md#move-from-installyaml-to-helm). If only the definitions
+  [moves the operator to Helm](../../docs/operate/install-kubernetes.md#move-from-installyaml-to-helm). If only the definitions
   exist, from `crds/` or another release, leave them alone with `--set crds.install=false`.
 - **With `watchNamespaces`** the operator has rights in these namespaces only, and to its lease in its own. With
   `userRoles: false` as well, installing it requires no rights in the whole cluster except for the definitions, which
   someone else can apply: `kubectl apply --server-side -f crds/`.
 - **After you uninstall**, clusters keep running and their KvsUsers can stay, but the tokens of those users are no longer
   renewed. To delete a KvsUser or its namespace without an operator,
-  [remove its finalizer](../../docs/install-kubernetes.md#delete-a-kvsuser-without-the-operator).
+  [remove its finalizer](../../docs/operate/install-kubernetes.md#delete-a-kvsuser-without-the-operator).
 ";
 
 const EDGE_HEAD: &str = "# kvs-edge
 
 A small edge of Kalzu KVS on every machine of a Kubernetes cluster. Pods read their configuration from their own machine,
 even while the hub is unreachable. The chart does not need the operator.
-[Edges on Kubernetes](../../docs/edges-kubernetes.md#run-an-edge-on-every-machine) shows how to install it.
+[Edges on Kubernetes](../../docs/operate/edges-kubernetes.md#run-an-edge-on-every-machine) shows how to install it.
 ";
 
 const TABLE_HEAD: &str = "

@@ -1,4 +1,4 @@
-//! The commands of docs/edges-kubernetes.md, with a hub whose certificate comes from a private authority.
+//! The commands of docs/operate/edges-kubernetes.md, with a hub whose certificate comes from a private authority.
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{Patch, PatchParams};
