@@ -182,3 +182,34 @@ fn message(text: &str) -> String {
     }
     line
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Otherwise a reworded message would silently advise a flag that a `KvsConfigMap` does not have.
+    #[test]
+    fn the_command_line_gives_each_advice_that_is_replaced() {
+        let sources = concat!(
+            include_str!("../../../node/cli/src/deploy/access.rs"),
+            include_str!("../../../node/cli/src/deploy/manifest/stages.rs"),
+            include_str!("../../../node/cli/src/deploy/refusals.rs"),
+            include_str!("../../../node/cli/src/deploy/stage.rs"),
+            include_str!("../../../node/cli/src/failure.rs"),
+            include_str!("../../../node/cli/src/import/boundary.rs"),
+            include_str!("../../../node/cli/src/import/caveat.rs"),
+        );
+        for (advice, _) in ADVICE {
+            assert!(sources.contains(advice), "{advice}");
+        }
+    }
+
+    #[test]
+    fn a_message_is_one_line_that_names_fields_and_fits_an_event() {
+        let text = "3 of 4 keys would be deleted; add --allow-mass-delete\nNothing was changed.";
+        let line =
+            "3 of 4 keys would be deleted; set spec.apply.allowMassDelete; Nothing was changed.";
+        assert_eq!(message(text), line);
+        assert_eq!(message(&"é".repeat(MAX_MESSAGE)), "é".repeat(MAX_MESSAGE / 2) + "…");
+    }
+}
