@@ -92,6 +92,10 @@ lint: ## run the linters and type checkers of all languages
 fmt: ## format all Rust code
 	@for folder in . node/fuzz bench; do cargo fmt --all --manifest-path $$folder/Cargo.toml; done
 
+manual: ## build the manual as a site with search, and print the path of its first page
+	@scripts/setup manual
+	@scripts/manual
+
 manifests: setup ## write the generated files: the OpenAPI document, reference pages, crds/, install.yaml and charts
 	@KVS_UPDATE=1 $(TEST) --quiet --tests generated
 
@@ -107,8 +111,9 @@ test-system: ## run the tests that need root or a server: partitions, full disks
 	  KVS_RELEASED=$$last KVS_RELEASED_0_2=$$older e2e/interop/with-s3 moto $(TEST) --no-fail-fast --tests -- --ignored
 	@e2e/interop/gnu-ld
 
-test-docs: ## run the commands and the example programs of the docs
-	@scripts/setup clients
+test-docs: ## build the manual's site, and run its commands and example programs
+	@scripts/setup clients manual browser
+	@scripts/manual test
 	@source scripts/lib.bash; use_sops; e2e/interop/walkthrough
 	@e2e/interop/clients
 
