@@ -8,7 +8,7 @@ use crate::support::{Home, Site, all_connected};
 
 #[test]
 fn the_manual_lists_every_code_with_its_severity() {
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/repair/troubleshooting.md");
+    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/errors.md");
     let page = std::fs::read_to_string(page).unwrap();
     let section = page.split("\n## ").find(|text| text.starts_with("Problem codes")).unwrap();
     let rows = section.lines().filter_map(|line| line.strip_prefix("| `")?.split_once("` | "));

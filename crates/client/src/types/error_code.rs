@@ -1,4 +1,4 @@
-//! The types of errors. `docs/repair/troubleshooting.md` explains each of them.
+//! The types of errors. `docs/reference/errors.md` explains each of them.
 
 use super::names::names;
 

@@ -1,4 +1,4 @@
-//! The kinds of problems of a node. `docs/repair/troubleshooting.md` explains each of them.
+//! The kinds of problems of a node. `docs/reference/errors.md` explains each of them.
 
 use super::names::names;
 

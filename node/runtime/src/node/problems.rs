@@ -2,7 +2,7 @@
 //! `kvs_problems` and the operator all show this list.
 //!
 //! It is computed from the state of the node whenever it is requested. To add a problem, add a line to
-//! `crates/client/src/types/problem_code.rs` and a row to the table in `docs/repair/troubleshooting.md`, and return it from one of
+//! `crates/client/src/types/problem_code.rs` and a row to a table in `docs/reference/errors.md`, and return it from one of
 //! the [`AREAS`].
 
 mod audit;
