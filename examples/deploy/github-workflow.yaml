@@ -1,5 +1,5 @@
 # Plans the folder `config` on each pull request, and applies it after the merge.
-# Copy this file to .github/workflows/config.yaml. "Deploy from CI" in docs/manage/deploy.md describes the users and variables.
+# Copy this file to .github/workflows/config.yaml. docs/manage/ci.md describes the users and variables that it needs.
 name: Configuration
 
 on:
@@ -30,7 +30,7 @@ jobs:
       - &checkout
         uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # The history shows that this commit follows the deployed one.
+          fetch-depth: 0 # kvs needs the history to verify that this commit descends from the deployed one.
           submodules: recursive
       - &install
         name: Install kvs
@@ -59,10 +59,10 @@ jobs:
       - *install
       - *sign-in
       - name: Apply
-        # For encrypted files, install sops, and set SOPS_AGE_KEY from a secret of the environment.
-        # GitHub's token expires within minutes, so it is exchanged for one that outlasts the checks.
+        # For encrypted files, install sops, and set SOPS_AGE_KEY from a secret of the production environment.
+        # GitHub's token expires within minutes, so it is exchanged for a KVS token that outlasts the checks.
         # With `exec`, the signal of a cancelled job reaches kvs, which then undoes the rollout.
-        # kvs reads the subject of the commit from Git, so no text of a commit becomes a part of this script.
+        # kvs reads the commit message from Git. Do not interpolate it here, where the shell could run it as code.
         run: |
           KVS_TOKEN=$(kvs token create --ttl 1h --token-file "$RUNNER_TEMP/identity")
           export KVS_TOKEN

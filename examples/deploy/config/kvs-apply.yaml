@@ -1,4 +1,4 @@
-# `kvs apply config` makes these prefixes equal to their layers, one after the other.
+# `kvs apply config` deploys these stages in order. Each prefix gets the values of the layers in `from`.
 stages:
   - {name: canary, prefix: shop/canary, from: [base, canary]}
   - {name: main, prefix: shop/main, from: [base]}
