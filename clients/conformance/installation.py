@@ -1,4 +1,4 @@
-"""Installs the libraries outside the checkout, and runs the examples of their READMEs. Git URLs get the last commit."""
+"""Installs the libraries outside the checkout, and runs the examples of their pages. Git URLs get the last commit."""
 
 import contextlib
 import functools
@@ -50,21 +50,22 @@ def shell(tmp_path, cluster):
     )
 
 
-def examples(folder, language):
-    """The complete programs of a README, the first of which is in the manual too, and those of the last release."""
-    earlier = ["git", "show", f"{os.environ['KVS_RELEASE_COMMIT']}:{folder}/README.md"]
-    pages = [(ROOT / page).read_text() for page in (f"{folder}/README.md", "docs/develop/clients.md")]
-    pages.append(subprocess.check_output(earlier, cwd=ROOT, text=True))
-    blocks, [shown], released = (re.findall(rf"(?ms)^```{language}\n(.*?)^```$", page) for page in pages)
-    assert shown in blocks[0] and released
-    return blocks + released
+def examples(folder, page, language):
+    """The programs on a library's page, which must include the one in its README, and those of the last release."""
+    paths = [f"{folder}/README.md", f"docs/develop/{page}.md"]
+    # Unlike `git show`, this skips a page that the release does not have.
+    earlier = ["git", "grep", "-h", "", os.environ["KVS_RELEASE_COMMIT"], "--", *paths]
+    texts = [*((ROOT / path).read_text() for path in paths), subprocess.check_output(earlier, cwd=ROOT, text=True)]
+    [shown], blocks, released = (re.findall(rf"(?ms)^```{language}\n(.*?)^```$", text) for text in texts)
+    assert shown in blocks and released
+    return list(dict.fromkeys(blocks + released))
 
 
 @sources
 def test_python(source, built, shell, tmp_path):
     origin = f"{built}/*.whl" if source == "package" else f"'git+file://{built}/kvs.git#subdirectory=clients/python'"
     shell(f"{sys.executable} -m venv venv && venv/bin/pip install {origin}")
-    for example in examples("clients/python", "python"):
+    for example in examples("clients/python", "python", "python"):
         (tmp_path / "example.py").write_text(example)
         assert shell("venv/bin/python example.py") == "db1\n"
 
@@ -77,7 +78,7 @@ def test_typescript(source, built, shell, tmp_path):
     else:
         shell(f"git clone file://{built}/kvs.git kvs && npm ci --prefix kvs/clients/typescript")
         shell("npm pack ./kvs/clients/typescript && npm install ./*.tgz zod")
-    for example in examples("clients/typescript", "ts"):
+    for example in examples("clients/typescript", "typescript", "ts"):
         (tmp_path / "example.mts").write_text(example)
         shell(f"{CLIENTS}/typescript/node_modules/.bin/tsc --strict --module nodenext example.mts >&2")
         assert shell("node example.mjs") == "db1\n"
@@ -118,7 +119,7 @@ def test_go(source, built, shell, tmp_path):
         shell(f"tar xf {built}/kvs-go-*.tar.gz")
     origin = "./kvs-go" if source == "package" else "git.invalid/kvs.git/clients/go@HEAD"
     shell(f"go mod init example && go mod edit -replace kalzu.dev/kvs={origin}")
-    for example in examples("clients/go", "go"):
+    for example in examples("clients/go", "go", "go"):
         (tmp_path / "main.go").write_text(example)
         assert shell(f"{local} && go mod tidy && go run .") == "db1\n"
 
@@ -126,7 +127,7 @@ def test_go(source, built, shell, tmp_path):
 def test_rust_needs_no_rocksdb(built, shell, tmp_path):
     shell(f"cargo init --name kvs-example && cargo add kvs-client --git file://{built}/kvs.git")
     shell("cargo add tokio --features macros,rt-multi-thread && cargo add serde --features derive")
-    for example in examples("crates/client", "rust"):
+    for example in examples("crates/client", "rust", "rust"):
         (tmp_path / "src/main.rs").write_text(example)
         assert shell("cargo run --quiet") == "db1\n"
     assert "rocksdb" not in (tmp_path / "Cargo.lock").read_text()
