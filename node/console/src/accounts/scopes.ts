@@ -1,4 +1,4 @@
-// What scopes permit, and which boxes a form has for them. `docs/operate/access.md` describes them.
+// What scopes permit, and which boxes a form has for them. `docs/reference/permissions.md` describes them.
 
 /** Rights for keys. Their scopes can be limited to a key and everything below it. */
 export const KEY_RIGHTS = ["read", "write", "delete"] as const;

@@ -20,7 +20,7 @@ export function Summary({ snapshot }: { snapshot: Snapshot }) {
       <ProblemList problems={others} />
       {worst !== undefined && (
         <p>
-          <DocsReference page="repair/troubleshooting.md#problem-codes">The manual explains each code</DocsReference>
+          <DocsReference page="reference/errors.md#problem-codes">The manual explains each code</DocsReference>
         </p>
       )}
     </section>
