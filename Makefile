@@ -70,6 +70,21 @@ sites-stop: ## stop both sites and keep their data
 sites-wipe: ## stop both sites and delete their files
 	@scripts/sites wipe
 
+shop: ## start the example shop on two sites and an edge, for the tutorial docs/start/shop.md
+	@scripts/shop
+
+shop-cut: ## cut the link between its sites
+	@scripts/shop cut
+
+shop-repair: ## repair that link
+	@scripts/shop repair
+
+shop-stop: ## stop the shop and keep its data
+	@scripts/shop stop
+
+shop-wipe: ## stop the shop and delete its files
+	@scripts/shop wipe
+
 demo: ## import, list, export and compare every record of Debian's iso-codes
 	@scripts/setup interop
 	@e2e/interop/iso-codes/run

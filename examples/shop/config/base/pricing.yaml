@@ -1,0 +1,3 @@
+cents: 400
+currency: EUR
+discount: 0
