@@ -23,11 +23,11 @@ macro_rules! run_by_scenarios {
 
 run_by_scenarios! {
     DEPLOY_FOLDER = at("docs/manage/gitops.md", "Deploy a folder", 0);
-    OVERRIDE = at(OPERATE, "Override the safety checks", 0);
+    OVERRIDE = at("docs/operate/rollouts-kubernetes.md", "Override the safety checks", 0);
     SCALE = at(OPERATE, "Change the number of nodes", 0);
     BACK_UP = at(OPERATE, "Back up", 0);
     SAVE_IDENTITY = at(OPERATE, "Keep the identity", 0);
-    ROTATE_OWN_FILE = at(OPERATE, "Your own cluster file", 0);
+    ROTATE_OWN_FILE = at("docs/operate/rotate-secrets.md", "Your own cluster file", 0);
 
     REPLACE = at(RECOVERY, "Replace a lost machine or disk", 0);
     FORGET = at(RECOVERY, "Replace a member by hand", 0);
@@ -47,7 +47,7 @@ run_by_scenarios! {
     INSTALL_FROM_REGISTRY = at(INSTALL, "Install from your registry", 0);
     INSTALL_MANIFEST = at(INSTALL, "Install without a registry", 0);
     MOVE_TO_HELM = at(INSTALL, "Move from install.yaml to Helm", 0);
-    ALLOWED_CLIENTS = at(INSTALL, "Secure it", 0);
+    ALLOWED_CLIENTS = at("docs/operate/production-kubernetes.md", "Restrict network access", 0);
     UNINSTALL = at(INSTALL, "Uninstall the operator", 0);
     DELETE_USER = at(INSTALL, "Delete a KvsUser without the operator", 0);
     OPERATOR_CHART = at("charts/kvs-operator/README.md", "kvs-operator", 0);
@@ -58,11 +58,14 @@ run_by_scenarios! {
 #[cfg(test)]
 pub(super) const EXCERPTS: &[(Block<'static>, &str)] = &[
     (at("README.md", "Kalzu KVS", 2), "smallest.yaml"),
-    (at(OPERATE, "Give applications access", 0), "user.yaml"),
-    (at(OPERATE, "Give programs files or variables", 0), "config-map.yaml"),
+    (at("docs/operate/users-kubernetes.md", "Give applications access", 0), "user.yaml"),
+    (
+        at("docs/operate/config-maps-kubernetes.md", "Give programs files or variables", 0),
+        "config-map.yaml",
+    ),
     (at("docs/manage/gitops.md", "Deploy a folder", 1), "gitops/team.yaml"),
     (at(RECOVERY, "Restore a backup", 0), "from-backup.yaml"),
-    (at("docs/operate/access.md", "Kubernetes ServiceAccounts", 0), "application.yaml"),
+    (at("docs/operate/sign-in.md", "Kubernetes ServiceAccounts", 0), "application.yaml"),
 ];
 
 /// The page whose shell blocks `quickstart-test` runs, all in one shell, because they start a Kubernetes of their own.

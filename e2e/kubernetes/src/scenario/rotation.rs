@@ -1,4 +1,4 @@
-//! Rotates secrets, keys and certificates under load, as described in docs/operate/kubernetes.md.
+//! Rotates secrets, keys and certificates under load, as described in docs/operate/rotate-secrets.md.
 
 use std::time::Duration;
 
