@@ -11,7 +11,7 @@ use kvs_system::time::{Clock as _, SystemClock, monotonic};
 use rustix::process::{Pid, Signal};
 
 use crate::failure::FAILED;
-use crate::local_nodes::{self, LocalNodes};
+use crate::local_nodes::{self, LocalNodes, is_same_file};
 use crate::{CommandResult, Failure, format, output};
 
 /// How long a node may take to close its store, after its requests have finished.
@@ -172,7 +172,7 @@ impl Target {
     pub(crate) fn state(&self, registry: &Registry) -> Result<State, Failure> {
         let state = registry.state(&self.name)?;
         match (&self.config, record_of(&state)) {
-            (Some(config), Some(record)) if *config != record.config => {
+            (Some(config), Some(record)) if !is_same_file(config, &record.config) => {
                 Err(Failure::not_running(name_conflict(&self.name, record, config)))
             }
             _ => Ok(state),
@@ -203,7 +203,9 @@ fn start(registry: &Registry, config: Option<&Path>) -> CommandResult {
         let pid = pid.as_raw_pid();
         return Err(Failure::new(match record {
             None => format!("{name} is starting already: process {pid}"),
-            Some(record) if record.config != path => name_conflict(&name, &record, &path),
+            Some(record) if !is_same_file(&path, &record.config) => {
+                name_conflict(&name, &record, &path)
+            }
             Some(record) => format!("{name} is running already: process {pid} at {}", record.url),
         }));
     }

@@ -209,7 +209,7 @@ fn service() -> Option<LocalNode> {
 }
 
 /// Links to one file are different configurations, since relative paths begin at the folder of the link.
-fn is_same_file(one: &Path, other: &Path) -> bool {
+pub(crate) fn is_same_file(one: &Path, other: &Path) -> bool {
     let folder = |file: &Path| std::path::absolute(file).ok()?.parent()?.canonicalize().ok();
     one.file_name() == other.file_name()
         && folder(one).is_some_and(|one| Some(one) == folder(other))

@@ -30,6 +30,18 @@ fn a_node_is_found_stopped_and_restarted_from_any_folder() {
 }
 
 #[test]
+fn another_path_to_the_same_configuration_names_the_same_node() {
+    let machine = Machine::new();
+    let (config, below) = (machine.config("node1"), machine.path("below"));
+    std::fs::create_dir(&below).unwrap();
+    machine.kvs(["start", "../node1.yaml"]).current_dir(below).assert().success();
+
+    let again = machine.kvs(["start", text(&config)]).assert().failure();
+    one_line(&again, ["node1 is running already"]);
+    machine.kvs(["stop", text(&config)]).assert().success();
+}
+
+#[test]
 fn three_nodes_are_listed_by_name_with_pid_and_address() {
     let machine = Machine::new();
     let addresses = ["b", "a", "c"].map(|name| machine.start(name));
