@@ -26,7 +26,7 @@ E2E := e2e/kubernetes/run $(if $(ALLOW_MISSING),--allow-missing $(ALLOW_MISSING)
 
 .PHONY: $(shell sed -n 's/^\([a-z0-9-]*\):.*/\1/p' Makefile)
 
-MAIN := run|kubernetes|cluster|test|test-cluster|lint|fmt|manifests|test-all|e2e-gate
+MAIN := run|kubernetes|shop|test|test-cluster|lint|fmt|manifests|test-all|e2e-gate
 
 help:
 	@$(MAKE) help-all | grep -E '^  make ($(MAIN)) '
@@ -84,10 +84,6 @@ shop-stop: ## stop the shop and keep its data
 
 shop-wipe: ## stop the shop and delete its files
 	@scripts/shop wipe
-
-demo: ## import, list, export and compare every record of Debian's iso-codes
-	@scripts/setup interop
-	@e2e/interop/iso-codes/run
 
 ##@ Change it
 
@@ -148,6 +144,10 @@ test-interfaces: ## compare the public interfaces of the libraries with those of
 test-console: ## test the web console in a browser
 	@scripts/setup browser
 	@scripts/console test
+
+demo: ## import, list, export and compare every record of Debian's iso-codes
+	@scripts/setup interop
+	@e2e/interop/iso-codes/run
 
 # Schemathesis has a fixed seed here, so that a commit always has the same result.
 test-interop: demo ## test with Consul's clients, four proxies, a second S3 server, systemd and Schemathesis

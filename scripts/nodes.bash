@@ -1,4 +1,4 @@
-# Starts and stops nodes on this machine, for scripts/cluster and scripts/sites. They source lib.bash first, and set
+# Starts and stops nodes on this machine, for scripts/cluster, sites and shop. They source lib.bash first, and set
 # `folder` and `names`.
 : "${root:?}" "${folder:?}" "${names:?}"
 
