@@ -22,6 +22,7 @@ mod fields;
 mod followers;
 mod formation;
 mod many_members;
+mod metrics;
 mod operator;
 mod outsiders;
 mod partitions;

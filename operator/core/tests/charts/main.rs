@@ -1,6 +1,8 @@
-//! Checks the charts, and generates parts of them from the code.
+//! Checks the charts, and generates parts of them and of the manual from the code.
 
+mod alerts;
 mod argocd;
+mod fields;
 mod manifest;
 mod schema;
 mod subcharts;

@@ -3,7 +3,7 @@
 use kvs_operator_core::crd::{KvsClusterSpec, definition};
 use serde_json::{Map, Value, json};
 
-use super::{check, json as read_json, yaml};
+use super::{check, fields, json as read_json, yaml};
 
 /// Values beside those of the spec.
 const OWN: [(&str, &str, &str); 3] = [
@@ -68,67 +68,19 @@ fn generated_schema_of_a_clusters_values_is_committed() {
     check("kvs-cluster/values.schema.json", &format!("{text}\n"));
 }
 
-#[test]
-fn generated_readme_of_a_cluster_lists_every_value() {
-    let mut table = String::new();
-    for (name, kind, text) in OWN {
-        table += &row(name, &json!({ "type": kind, "description": text }));
-    }
-    rows(&spec(), "", &mut table);
-    let text = format!("{HEAD}{table}");
-    check("kvs-cluster/README.md", &text);
-}
-
-const HEAD: &str = "# kvs-cluster
-
-A cluster of Kalzu KVS, a replicated key-value store. It needs the operator of the chart `kvs-operator`.
-
-```sh
-helm install db charts/kvs-cluster --set storage.size=20Gi
-kubectl wait kvs/db --for=condition=Ready --timeout=10m
-```
-
-Uninstalling deletes the KvsCluster. Its disks and identity stay unless `storage.retain` is `Delete`, and a cluster of
-the same name uses them again.
-
-## Values
-
-Generated from the schema of KvsCluster by `make manifests`; `kubectl explain kvs.spec` has more.
-
-| value | type | default | meaning |
-| --- | --- | --- | --- |
-";
-
-/// Descends into groups of fields. Kubernetes' own types are described in its documentation.
-fn rows(schema: &Value, prefix: &str, table: &mut String) {
-    let Some(properties) = schema["properties"].as_object() else { return };
-    for (name, of) in properties {
-        let path = format!("{prefix}{name}");
-        *table += &row(&path, of);
-        let own = !matches!(name.as_str(), "affinity" | "resources" | "config");
-        if own && prefix.is_empty() {
-            rows(of, &format!("{path}."), table);
-        }
-        if name == "config" {
-            rows(of, "config.", table);
-        }
-    }
-}
-
-fn row(path: &str, of: &Value) -> String {
-    let line =
-        |text: &Value| text.as_str().unwrap_or_default().replace('\n', " ").replace('|', "\\|");
-    let default = match &of["default"] {
-        Value::Null => String::new(),
-        default => format!("`{default}`"),
-    };
-    let kind = match of["enum"].as_array() {
-        Some(words) => {
-            words.iter().map(|word| format!("`{}`", line(word))).collect::<Vec<_>>().join(", ")
-        }
-        None => line(&of["type"]),
-    };
-    format!("| `{path}` | {kind} | {default} | {} |\n", line(&of["description"]))
+/// The table of all values.
+pub(super) fn table() -> String {
+    let own = OWN.map(|(name, kind, text)| {
+        [format!("`{name}`"), kind.to_owned(), String::new(), text.to_owned()]
+    });
+    let mut spec = spec();
+    // The chart has defaults for the required fields.
+    spec["required"] = json!([]);
+    let storage = &mut spec["properties"]["storage"];
+    storage["required"] = json!([]);
+    storage["properties"]["size"]["default"] =
+        yaml("kvs-cluster/values.yaml")["storage"]["size"].clone();
+    fields::table("Value", own.into_iter().chain(fields::rows(&spec, "")).collect())
 }
 
 #[test]

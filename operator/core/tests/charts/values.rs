@@ -1,6 +1,9 @@
-//! Checks that all values of `kvs-operator` and `kvs-edge` have a comment and are in the schema.
+//! Generates the tables of all charts' values, and checks that each value of `kvs-operator` and `kvs-edge` has a comment
+//! and is in the schema.
 
-use super::{check, json, read, yaml};
+use kvs_testing::manual::{self, code, prose};
+
+use super::{json, read, schema, yaml};
 
 /// A value with the comment above it.
 struct Told {
@@ -33,63 +36,22 @@ fn told(text: &str) -> Vec<Told> {
     found
 }
 
-const HEAD: &str = "# kvs-operator
-
-The operator of Kalzu KVS, a replicated key-value store. It creates clusters from `KvsCluster` objects and changes them
-safely. First [build the images](../../docs/operate/install-kubernetes.md#with-images-of-your-own), and push them to a registry
-or load them into the machines. Then install the chart:
-
-```sh
-helm install kvs-operator charts/kvs-operator --namespace kvs-system --create-namespace
-```
-
-If the images are in a registry, set `image.repository` and `nodeImage` as well.
-
-- **Definitions** (`crds.install`) are part of the release. They stay when it is uninstalled, as do clusters and disks.
-- **If you installed `install.yaml`**, one command
-  [moves the operator to Helm](../../docs/operate/install-kubernetes.md#move-from-installyaml-to-helm). If only the definitions
-  exist, from `crds/` or another release, leave them alone with `--set crds.install=false`.
-- **With `watchNamespaces`** the operator has rights in these namespaces only, and to its lease in its own. With
-  `userRoles: false` as well, installing it requires no rights in the whole cluster except for the definitions, which
-  someone else can apply: `kubectl apply --server-side -f crds/`.
-- **After you uninstall**, clusters keep running and their KvsUsers can stay, but the tokens of those users are no longer
-  renewed. To delete a KvsUser or its namespace without an operator,
-  [remove its finalizer](../../docs/operate/install-kubernetes.md#delete-a-kvsuser-without-the-operator).
-";
-
-const EDGE_HEAD: &str = "# kvs-edge
-
-A small edge of Kalzu KVS on every machine of a Kubernetes cluster. Pods read their configuration from their own machine,
-even while the hub is unreachable. The chart does not need the operator.
-[Edges on Kubernetes](../../docs/operate/edges-kubernetes.md#run-an-edge-on-every-machine) shows how to install it.
-";
-
-const TABLE_HEAD: &str = "
-## Values
-
-Generated from values.yaml by `make manifests`.
-
-| value | default | meaning |
-| --- | --- | --- |
-";
-
 #[test]
-fn generated_readmes_list_every_value() {
-    check_readme("kvs-operator", HEAD);
-    check_readme("kvs-edge", EDGE_HEAD);
+fn generated_readmes_and_reference_list_every_value() {
+    for (chart, table) in [
+        ("kvs-operator", table("kvs-operator")),
+        ("kvs-cluster", schema::table()),
+        ("kvs-edge", table("kvs-edge")),
+    ] {
+        manual::check(&format!("charts/{chart}/README.md"), "values", &table);
+        manual::check("docs/reference/helm-values.md", chart, &table);
+    }
 }
 
-fn check_readme(chart: &str, head: &str) {
-    let rows = told(&read(&format!("{chart}/values.yaml"))).into_iter().map(
-        |Told { path, default, text }| {
-            let default = if default.is_empty() { String::new() } else { format!("`{default}`") };
-            format!("| `{path}` | {default} | {text} |\n")
-        },
-    );
-    check(
-        &format!("{chart}/README.md"),
-        &format!("{head}{TABLE_HEAD}{}", rows.collect::<String>()),
-    );
+fn table(chart: &str) -> String {
+    let values = told(&read(&format!("{chart}/values.yaml"))).into_iter();
+    let rows = values.map(|one| [code([one.path]), code([one.default]), prose(&one.text)]);
+    manual::table(["Value", "Default", "Description"], rows)
 }
 
 #[test]

@@ -1,0 +1,42 @@
+//! Generates `docs/reference/kubectl-kvs.md`, and the operator's part of `docs/reference/metrics.md`.
+
+// The generators of the node's pages.
+#[path = "../../crates/testing/src/manual.rs"]
+pub mod manual;
+#[path = "../../node/src/commands/tests/reference/markdown.rs"]
+mod markdown;
+#[path = "../../crates/testing/src/metrics.rs"]
+pub mod metrics;
+
+use clap::CommandFactory as _;
+use kvs_operator::metrics::Metrics;
+use kvs_operator::plugin;
+use kvs_operator::settings::Settings;
+
+use self::markdown::{Reference, options, overview, rows, subcommands};
+
+#[test]
+fn generated_reference_of_the_commands_is_committed() {
+    let page = "docs/reference/kubectl-kvs.md";
+    let (mut plugin, mut operator) = (plugin::Command::command(), Settings::command());
+    plugin.build();
+    operator.build();
+    let reference = Reference::of(&plugin);
+    let mut sections = vec![overview(subcommands(&plugin))];
+    sections.extend(subcommands(&plugin).map(|command| reference.section(command, "###")));
+    manual::check(page, "common options", &reference.common_options());
+    manual::check(page, "commands", &manual::blocks(sections));
+    manual::check(page, "operator", &options(rows(&operator)));
+}
+
+#[test]
+fn generated_reference_of_the_metrics_is_committed() {
+    let operator = Metrics::default();
+    operator.count_step("Rollout");
+    operator.count_error("KvsCluster", "api");
+    drop(operator.start_reconcile("KvsCluster"));
+    let found = metrics::parse(&operator.text());
+    let registered = include_str!("../src/metrics.rs").matches("registry.register").count();
+    assert_eq!(found.len(), registered, "give each metric a series above");
+    manual::check("docs/reference/metrics.md", "operator", &metrics::table(found, &[]));
+}
