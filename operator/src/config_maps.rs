@@ -210,7 +210,12 @@ impl ConfigMapReconciler<'_> {
         let changed = step != ObjectStep::Keep;
         match step {
             ObjectStep::Create(object) => objects::create(&self.ctx.client, &object).await?,
-            ObjectStep::Patch(patch) => self.patch(&patch).await?,
+            ObjectStep::Patch(patch) => {
+                if patch["metadata"].get("ownerReferences").is_some() {
+                    objects::check_may_adopt(&self.ctx.client, self.map).await?;
+                }
+                self.patch(&patch).await?;
+            }
             ObjectStep::Keep => {}
         }
         if changed {

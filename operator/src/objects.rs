@@ -7,7 +7,7 @@ use kube::api::{
     ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams,
     Preconditions,
 };
-use kube::core::{GroupVersionKind, NamespaceResourceScope, TypeMeta};
+use kube::core::{GroupVersionKind, NamespaceResourceScope, Status, TypeMeta};
 use kube::{Api, Client, Error, Resource, ResourceExt as _};
 use kvs_operator_core::build::{ResourceBuilder, with_hash};
 use kvs_operator_core::compare;
@@ -48,6 +48,28 @@ pub async fn find_by_name(client: &Client, object: &Value) -> Result<Option<Valu
             (object["apiVersion"].clone(), object["kind"].clone());
     }
     Ok(found)
+}
+
+/// Fails with a conflict if `owner` is deleted or being deleted. Call this after reading an object that lacks this owner, and
+/// before adding it.
+///
+/// `kubectl delete --cascade=orphan` removes the owner from its objects, while the operator's copy of the owner can still look
+/// alive. Adding it again would make Kubernetes delete the objects that were meant to stay.
+pub async fn check_may_adopt<K>(client: &Client, owner: &K) -> Result<(), Error>
+where
+    K: Resource<DynamicType = ()> + Sync,
+{
+    let which = json!({
+        "apiVersion": K::api_version(&()), "kind": K::kind(&()),
+        "metadata": { "name": owner.name_any(), "namespace": owner.namespace() },
+    });
+    let live = find_by_name(client, &which).await?.unwrap_or_default();
+    let metadata = &live["metadata"];
+    if metadata["uid"] == json!(owner.uid()) && metadata["deletionTimestamp"].is_null() {
+        return Ok(());
+    }
+    let message = format!("{} {} has been deleted", K::kind(&()), owner.name_any());
+    Err(Error::Api(Status::failure(&message, "Conflict").with_code(409).boxed()))
 }
 
 /// Applies an object unless it is up to date; returns whether it was written.

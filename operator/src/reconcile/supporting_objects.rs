@@ -75,6 +75,9 @@ impl Reconciler<'_> {
         let client = &self.ctx.client;
         let set = snapshot.set.as_ref().and_then(|set| serde_json::to_value(set).ok());
         self.check_owner(set.as_ref())?;
+        if set.as_ref().is_some_and(|set| !self.owns(set)) || self.changes_secret_owner(snapshot) {
+            objects::check_may_adopt(client, self.cluster).await?;
+        }
         let mut outcome = ApplyOutcome::default();
         if let Some(problem) = &snapshot.invitation_problem {
             outcome.problems.push(problem.clone());
@@ -133,6 +136,9 @@ impl Reconciler<'_> {
             }
         }
         wanted.retain(|object| !theirs.contains(&identify(object)));
+        if wanted.iter().filter_map(|object| find(&known, object)).any(|live| !self.owns(live)) {
+            objects::check_may_adopt(client, self.cluster).await?;
+        }
         for mut object in wanted {
             let live = find(&known, &object);
             if let Some(live) = live.filter(|_| object["kind"] == "NetworkPolicy") {
@@ -249,12 +255,22 @@ impl Reconciler<'_> {
     /// Whether the operator created this object for this cluster. Labels and owners are no proof, since
     /// copies have them, too; but a copy was written by another field manager.
     fn has_created(&self, object: &Value) -> bool {
-        let metadata = &object["metadata"];
-        let all = |list: &str| metadata[list].as_array().into_iter().flatten();
-        let uid = self.cluster.metadata.uid.as_deref();
-        uid.is_some()
-            && all("ownerReferences").any(|owner| owner["uid"].as_str() == uid)
-            && all("managedFields").any(|entry| entry["manager"] == MANAGER)
+        let mut writers = object["metadata"]["managedFields"].as_array().into_iter().flatten();
+        self.owns(object) && writers.any(|entry| entry["manager"] == MANAGER)
+    }
+
+    /// Whether this very cluster is an owner of the object, and not an earlier one of its name.
+    fn owns(&self, object: &Value) -> bool {
+        let mut owners = object["metadata"]["ownerReferences"].as_array().into_iter().flatten();
+        self.cluster.metadata.uid.as_deref().is_some_and(|uid| owners.any(|one| one["uid"] == uid))
+    }
+
+    /// Whether the Secret with the cluster file has other owners than `storage.retain` requires.
+    fn changes_secret_owner(&self, snapshot: &Snapshot) -> bool {
+        snapshot.identity_secret.as_ref().filter(|one| is_managed(one)).is_some_and(|secret| {
+            let owners = secret.owner_references.as_deref().unwrap_or_default();
+            self.builder.identity_secret_owners(owners).is_some()
+        })
     }
 
     /// The live `ConfigMap`. While `spec.config` is invalid, nodes keep their previous settings.
@@ -305,3 +321,6 @@ fn is_used(object: &Value, snapshot: &Snapshot) -> bool {
     let rolling = snapshot.observed.set.as_ref().is_none_or(|set| set.current != set.update);
     rolling || snapshot.pods.iter().any(|pod| observe::pod::mounts(pod, &name))
 }
+
+#[cfg(test)]
+mod tests;

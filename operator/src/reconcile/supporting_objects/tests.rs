@@ -1,0 +1,74 @@
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use http::{Method, Request, StatusCode};
+use kube::client::Body;
+use kvs_operator_core::crd::KvsCluster;
+use kvs_operator_core::observed::ObservedState;
+
+use super::*;
+use crate::context::tests::{answer, test_context};
+use crate::observe::ConfigMaps;
+
+/// The garbage collector removes the owners while a reconciliation is under way. Restoring them would delete the objects.
+#[tokio::test]
+async fn objects_that_a_deletion_has_orphaned_are_not_adopted_again() {
+    let alive = json!([{ "metadata": { "name": "db", "uid": "1" } }]);
+    let deleting =
+        json!([{ "metadata": { "uid": "1", "deletionTimestamp": "2026-01-01T00:00:00Z" } }]);
+    let recreated = json!([{ "metadata": { "name": "db", "uid": "2" } }]);
+    for orphan in ["Service", "StatefulSet", "Secret"] {
+        assert!(writes(orphan, alive.clone()).await, "{orphan}");
+        for clusters in [&deleting, &recreated, &json!([])] {
+            assert!(!writes(orphan, clusters.clone()).await, "{orphan}: {clusters}");
+        }
+    }
+}
+
+/// Whether anything is written while an object of this kind has no owner, and the API server has these clusters.
+async fn writes(orphan: &'static str, clusters: Value) -> bool {
+    let labels = json!({ "app.kubernetes.io/instance": "db", MANAGED_BY: MANAGER });
+    let object = json!({ "metadata": { "name": "db", "labels": labels } });
+    let services = if orphan == "Service" { json!([object]) } else { json!([]) };
+    let has_written = Arc::new(AtomicBool::new(false));
+    let noted = Arc::clone(&has_written);
+    let ctx = test_context(move |request: Request<Body>| {
+        noted.fetch_or(request.method() != Method::GET, Ordering::Relaxed);
+        let items = match request.uri().path().rsplit('/').next() {
+            Some("kvsclusters") => clusters.clone(),
+            Some("services") => services.clone(),
+            _ => json!([]),
+        };
+        std::future::ready(Ok(answer(StatusCode::OK, &json!({ "metadata": {}, "items": items }))))
+    });
+    let retain = if orphan == "Secret" { "Delete" } else { "Retain" };
+    let cluster: KvsCluster = serde_json::from_value(json!({
+        "metadata": { "name": "db", "namespace": "a", "uid": "1" },
+        "spec": { "storage": { "size": "1Gi", "retain": retain } },
+    }))
+    .unwrap();
+    let snapshot = Snapshot {
+        observed: ObservedState {
+            cluster_file: ClusterFileState::Present,
+            ..ObservedState::default()
+        },
+        addresses: BTreeMap::new(),
+        nodes: None,
+        set: (orphan == "StatefulSet").then(|| serde_json::from_value(object.clone()).unwrap()),
+        pods: Vec::new(),
+        config_maps: ConfigMaps(Vec::new()),
+        identity_secret: (orphan == "Secret")
+            .then(|| serde_json::from_value(object["metadata"].clone()).unwrap()),
+        claims: Vec::new(),
+        invitation_problem: None,
+        backup_claim_problem: None,
+    };
+    let environment = ctx.environment();
+    let reconciler = Reconciler::new(&cluster, &ctx, &environment);
+    let (active, _) = reconciler.active_template(&snapshot);
+    let result =
+        reconciler.apply_supporting_objects(&snapshot, active.as_ref(), &Plan::default()).await;
+    assert!(result.as_ref().err().is_none_or(is_transient), "{result:?}");
+    has_written.load(Ordering::Relaxed)
+}
