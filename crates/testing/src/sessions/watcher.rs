@@ -22,6 +22,7 @@ pub(super) struct Watcher {
     watch: Watch,
     /// How long it keeps a connection that works.
     stay: Option<Duration>,
+    began: Instant,
     opened: Instant,
     /// How many watchers were added before it.
     position: usize,
@@ -31,7 +32,7 @@ pub(super) struct Watcher {
     origins: BTreeSet<Uuid>,
     events: u64,
     resumed: u64,
-    resets: u64,
+    resets: Vec<String>,
 }
 
 impl Watcher {
@@ -39,6 +40,7 @@ impl Watcher {
         Self {
             watch,
             stay,
+            began: Instant::now(),
             opened: Instant::now(),
             position,
             seen: HashSet::new(),
@@ -46,7 +48,7 @@ impl Watcher {
             origins: BTreeSet::new(),
             events: 0,
             resumed: 0,
-            resets: 0,
+            resets: Vec::new(),
         }
     }
 
@@ -73,7 +75,9 @@ impl Watcher {
         report.events += self.events;
         report.repeated += self.events - self.seen.len() as u64;
         report.resumed += self.resumed;
-        report.resets += self.resets;
+        for reset in self.resets {
+            add_example(&mut report.resets, reset);
+        }
         report.origins.extend(self.origins);
         for (key, version) in self.missing {
             add_example(&mut report.missed, format!("{key} of version {version}"));
@@ -92,7 +96,10 @@ impl Watcher {
                 self.origins.insert(change.origin);
                 self.seen.insert((change.key, change.uuid));
             }
-            Some(Ok(WatchEvent::Reset(_))) => self.resets += 1,
+            Some(Ok(WatchEvent::Reset(_))) => {
+                let (watcher, after) = (self.position, self.began.elapsed());
+                self.resets.push(format!("watcher {watcher} after {after:.1?}"));
+            }
             Some(Err(_)) | None => self.reconnect().await,
         }
     }
