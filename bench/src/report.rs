@@ -167,7 +167,7 @@ fn method(run: &Run) -> String {
          response to the previous one.\n\
          - The run fails if a single request fails, for example because of a rate limit.\n\n\
          {}{}\
-         [bench/README.md](../bench/README.md) explains how to repeat this run, and lists further \
+         [bench/README.md](../../bench/README.md) explains how to repeat this run, and lists further \
          scenarios. [Sizing](sizing.md) has figures for memory and disk space.\n",
         table(&["Condition", "Value"], "---", machine),
         table(&["Server", "Version", "Requests", "Settings"], "---", servers),

@@ -40,8 +40,7 @@ pub(super) fn yaml(text: &str, max_expansion: Option<usize>) -> Result<Box<RawVa
 /// An object with all keys. By convention, `:` separates the segments of keys in Redis.
 pub(super) fn redis(mut text: TextReader<'_>) -> Entries<'_> {
     if !is_object(&mut text) {
-        let reason =
-            "not a JSON object with a member for each key; see docs/manage/migrate.md for the command";
+        let reason = "not a JSON object with a member for each key; see docs/manage/migrate.md for the command";
         return Box::new(std::iter::once(Ok(Found::Invalid(reason.to_owned()))));
     }
     members(text, 1, |line, Member { name, value }| {
