@@ -153,6 +153,14 @@ fn watchers_who_change_sites_miss_nothing() {
 }
 
 #[test]
+fn no_watcher_starts_over_while_no_write_is_lost() {
+    each_seed("sites-watchers-go-on", 20, |seed| {
+        let world = World::with_sites(seed, &[3, 3], Shape::Star, watchers::LONG_RETENTION)?;
+        watchers::never_start_over(world)
+    });
+}
+
+#[test]
 fn each_lost_write_is_listed_once_at_every_site() {
     with_any_sites("sites-conflicts", conflicts::TOMBSTONE_RETENTION, conflicts::listed_once);
 }

@@ -17,6 +17,7 @@ use kvs_node::storage::records::{
 use rand::RngExt as _;
 
 use crate::ledger;
+use crate::links::Shape;
 use crate::seeds::each_seed;
 use crate::trials::{TOMBSTONE_RETENTION, check};
 use crate::world::World;
@@ -25,6 +26,9 @@ use crate::world::World;
 const SETTLING_TIME: Duration = Duration::from_secs(12);
 /// A time in which clients write some of the keys. Later writes to the same keys would hide what a watcher has missed.
 const SOME_WRITES: Duration = Duration::from_millis(300);
+
+/// No tombstone is purged during a trial.
+pub(crate) const LONG_RETENTION: Duration = Duration::from_hours(24);
 
 #[derive(Default)]
 pub(crate) struct Watcher {
@@ -258,6 +262,14 @@ impl World {
         Ok(())
     }
 
+    /// Lets a node leave, whose notice of that overtakes its log.
+    fn leave_ahead_of_log(&mut self, at: usize) {
+        self.machines[at].is_leaving = true;
+        self.run(Duration::from_secs(1));
+        self.streams.retain(|(_, server), _| *server != at);
+        self.leave(at);
+    }
+
     /// Cuts a node off, and lets it lose its disk or get an old one, or nothing of that.
     fn cause_trouble(&mut self, watchers: &mut [Watcher]) {
         let at = self.rng.random_range(0..self.machines.len());
@@ -356,5 +368,57 @@ fn watchers_end_with_the_content_after_long_partitions_and_lost_or_restored_disk
             world.check_watchers(&mut watchers)?;
         }
         Ok(summary(&watchers))
+    });
+}
+
+#[test]
+fn no_watcher_starts_over_while_no_write_is_lost() {
+    each_seed("watchers-go-on", 20, |seed| {
+        let mut world = World::new(seed, 3 + usize::from(seed % 2 == 0), LONG_RETENTION);
+        world.heal(Duration::from_secs(20))?;
+        never_start_over(world)
+    });
+}
+
+/// Sites are cut off, and nodes restart, leave and join. All of that keeps every write.
+pub(crate) fn never_start_over(mut world: World) -> Result<String, String> {
+    let mut watchers = watchers(world.rng.random());
+    for _ in 0..200 {
+        let at = world.rng.random_range(0..world.machines.len());
+        match world.rng.random_range(0..100) {
+            0..2 if world.site_count() > 0 => world.change_site_cuts(),
+            2..4 => world.stop(at),
+            4..8 if world.are_all_serving() => world.leave_ahead_of_log(at),
+            _ if world.machines[at].is_retired => drop(world.lose_disk(at)),
+            _ => {}
+        }
+        world.start_within(at, Duration::from_secs(3));
+        world.run_with_clients(SOME_WRITES, false);
+        for (number, watcher) in watchers.iter_mut().enumerate() {
+            // Another site cannot know a node that has joined during a partition, nor accept its cursors.
+            let machines = match world.site_count() {
+                0 => 0..world.machines.len(),
+                sites => world.machines_at(number % sites),
+            };
+            let at = world.rng.random_range(machines);
+            let _ = (0..30).any(|_| world.watch(watcher, at));
+            world.expect(watcher.restarts <= 1, &format!("watcher {number} continues on {at}"))?;
+        }
+    }
+    Ok(summary(&watchers))
+}
+
+#[test]
+fn pages_are_whole_after_a_member_has_left_during_a_partition() {
+    each_seed("watchers-whole-after-leave", 5, |seed| {
+        let mut world = World::with_sites(seed, &[3, 1], Shape::Star, LONG_RETENTION)?;
+        world.cut_site_off(1);
+        world.run_with_clients(Duration::from_secs(5), false);
+        world.leave_ahead_of_log(0);
+        world.run(Duration::from_secs(5));
+        let mut watcher = Watcher::default();
+        world.catch_up(&mut watcher, 1);
+        world.expect(world.has_left(0) && watcher.is_whole, "the last page is whole")?;
+        Ok(summary(&[watcher]))
     });
 }

@@ -256,6 +256,12 @@ impl World {
         self.step(at, Input::Disk(self.machines[at].disk.fault()));
     }
 
+    /// Stops a node, which keeps all writes.
+    pub(crate) fn stop(&mut self, at: usize) {
+        self.machines[at].disk.sync().unwrap();
+        self.crash(at);
+    }
+
     /// Kills a node. Writes that were not synced to disk may be lost.
     pub(crate) fn crash(&mut self, at: usize) {
         let machine = &mut self.machines[at];
@@ -363,8 +369,7 @@ impl World {
             Event::Start { machine } => self.start(machine),
             Event::Restart { machine, boot } => {
                 if self.runs(machine, boot) {
-                    self.machines[machine].disk.sync().unwrap();
-                    self.crash(machine);
+                    self.stop(machine);
                     self.schedule(Duration::from_millis(100), Event::Start { machine });
                 }
             }

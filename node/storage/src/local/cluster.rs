@@ -136,6 +136,9 @@ pub fn log_interval_row(node: NodeId, interval: &LogInterval) -> OwnedRow {
 }
 
 /// The latest write of each node that was received from a peer, also by a repair.
+///
+/// System records do not count, since they replace nothing that a reader of changes gets. A reader must not wait for an
+/// interval with the record that a member has left: that record can overtake the member's log, which then ends.
 pub fn latest_writes(store: &dyn Read) -> Result<BTreeMap<NodeId, Timestamp>, StoreError> {
     rows_of_peers(store, local::LATEST)
 }

@@ -2,13 +2,16 @@
 //! that has one must start over. They also decide whether it has all batches whole (`changes_whole.rs`).
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use kvs_core::Timestamp;
 use kvs_core::id::NodeTag;
-use kvs_core::seen::Seen;
+use kvs_core::members::Member;
+use kvs_core::seen::{Interval, Seen};
 
-use super::Present;
 use super::page::number;
+use super::{Present, View};
+use crate::store::StoreError;
 
 /// A tag and a timestamp.
 const WRITE_BYTES: usize = size_of::<NodeTag>() + size_of::<u64>();
@@ -96,6 +99,30 @@ impl Received {
             }
             _ => None,
         }
+    }
+}
+
+impl View<'_> {
+    /// Like [`Received::confirm`], but it also finds the last write of a member that has left, which is the record of its
+    /// departure. That record can overtake the member's log, and then no interval with it follows.
+    pub(super) fn confirm(
+        &self,
+        received: &mut Received,
+        present: &Present,
+    ) -> Result<bool, StoreError> {
+        if received.confirm(present) {
+            return Ok(true);
+        }
+        let Some(mut coverage) = present.coverage.clone() else { return Ok(false) };
+        for record in coverage.known.iter().filter_map(|node| Member::record(*node).ok()) {
+            let Some((_, version)) = self.row(&record)? else { continue };
+            // An interval stands for the earlier writes of its node too.
+            if present.is_complete_at(version.timestamp) {
+                let seen = Arc::make_mut(&mut coverage.seen);
+                seen.add(version.origin.node, Interval::of(version.timestamp));
+            }
+        }
+        Ok(received.confirm(&Present { coverage: Some(coverage), ..*present }))
     }
 }
 

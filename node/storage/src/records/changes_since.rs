@@ -88,7 +88,7 @@ impl View<'_> {
             && at.needs_absences_from() >= floor.absent_before
             && at.position.expired.millis() <= now.millis().after(EARLY_EXPIRY)
             && at.valid_until.is_none_or(|time| self.now < time)
-            && (!at.is_ahead() || Arc::make_mut(&mut at.received).confirm(present));
+            && (!at.is_ahead() || self.confirm(Arc::make_mut(&mut at.received), present)?);
         // Otherwise a new value with a short lifetime would be sent as expired.
         at.position.expired = at.position.expired.min(now);
         Ok(is_valid.then_some(at))

@@ -101,7 +101,7 @@ struct Group<'a> {
     loaded_bytes: usize,
     /// Conflicts that have no records yet, by the record that they concern.
     conflicts: BTreeMap<Vec<u8>, Vec<Conflict>>,
-    /// The latest timestamp of each origin among the committed versions from peers.
+    /// The latest timestamp of each origin among the committed versions from peers, for [`local::cluster::latest_writes`].
     latest_writes: BTreeMap<NodeId, Timestamp>,
     outcome: Outcome,
     retentions: Arc<Retentions>,
@@ -452,7 +452,7 @@ impl Applier {
                 if version.origin == self.origin {
                     self.list_accepted(group, &key, &current, arrival);
                 }
-                if arrival == Arrival::FromPeer {
+                if arrival == Arrival::FromPeer && !write.record.key.is_system() {
                     let latest =
                         group.latest_writes.entry(version.origin.node).or_insert(timestamp);
                     *latest = timestamp.max(*latest);
