@@ -1,8 +1,8 @@
 // Guesses which values are secrets. Masking them protects against onlookers and screen shares; it is no access control.
 // The command line has these rules in `secrets.rs`. Both are tested against `node/tests/secret-examples.json`.
 
-/** These count anywhere in a name, as in `PGPASSWORD`. */
-const PARTS = /passw(or)?d|passphrase|secret(?!ar)|credential|(api|private|access)key|connectionstring/;
+/** These count anywhere in a name, as in `PGPASSWORD`. Only a Kubernetes Secret has `stringData`. */
+const PARTS = /passw(or)?d|passphrase|secret(?!ar)|credential|(api|private|access)key|connectionstring|stringdata/;
 /** These count only as whole words, so that `bypass` and `tokenizer` do not. */
 const WORDS = /^(pass|pwd|pw|dsn|bearer|authorization|tokens|.*token)$/;
 /** Keys of these kinds are no secrets, unlike `stripe_key` or `tls.key`. */
@@ -29,6 +29,7 @@ const URL_WITH_PASSWORD = /:\/\/[^\n /:@]*:[^\n /@]*@/;
 
 /** Whether a text of any format has a field, directive or option with such a name, a private key, or a URL with a password. */
 export function containsSecret(text: string): boolean {
+  if (isBase64(text)) return true;
   let previous = "";
   for (const [, word = "", sign] of text.matchAll(NAMES)) {
     // Kubernetes writes variables as `name: DB_PASSWORD`, with the value in another field.
@@ -37,6 +38,15 @@ export function containsSecret(text: string): boolean {
     previous = word;
   }
   return /PRIVATE KEY-----|kind: Secret/.test(text) || URL_WITH_PASSWORD.test(text) || linesOf(text).some(isSecretLine);
+}
+
+/**
+ * Whether this is a JSON string in base64, like the data of a Kubernetes Secret that is split into keys. Many words are valid
+ * base64 too, so it must have padding, or be longer and encode text.
+ */
+function isBase64(json: string): boolean {
+  const text = /^"([A-Za-z\d+/]+={0,2})"$/.exec(json.trim())?.[1] ?? "";
+  return text.length % 4 === 0 && (text.endsWith("=") || (text.length > 4 && !/[^\t\n\f\r -~]/.test(atob(text))));
 }
 
 /** JSON gets a line for each member, so that a sentence is not taken for a part of the next name. */

@@ -54,3 +54,9 @@ test("secrets in markup, directives and arguments are found, as by the command l
   ];
   expect(open.filter(containsSecret)).toEqual([]);
 });
+
+test("the data of a split Kubernetes Secret is a secret, but words are not", () => {
+  const isSecret = (text: string) => containsSecret(JSON.stringify(text));
+  expect(["cHc=", "aHVudGVy", "/+8A/w=="].filter((text) => !isSecret(text))).toEqual([]);
+  expect(["main", "database", "Frankfurt123", "a=b"].filter(isSecret)).toEqual([]);
+});

@@ -3,9 +3,11 @@
 //!
 //! The console has the same rules in `secrets.ts`. Both are tested against `node/tests/secret-examples.json`.
 
-/// These count anywhere in a name, as in `PGPASSWORD`.
-const PARTS: &str =
-    "password passwd passphrase secret credential apikey privatekey accesskey connectionstring";
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+
+/// These count anywhere in a name, as in `PGPASSWORD`. Only a Kubernetes Secret has `stringData`.
+const PARTS: &str = "password passwd passphrase secret credential apikey privatekey accesskey \
+                     connectionstring stringdata";
 /// These count only as whole words, so that `bypass` and `tokenizer` do not.
 const WORDS: &str = "pass pwd pw dsn bearer authorization tokens";
 /// Keys of these kinds are no secrets, unlike `stripe_key` or `tls.key`.
@@ -43,10 +45,23 @@ impl Reveal {
             || hosts.any(|host| host.split_once('@').is_some_and(|(user, _)| user.contains(':')))
             || line.contains("PRIVATE KEY-----")
             || line.contains("kind: Secret")
+            || is_base64(line)
             || has_secret_heading(line)
             || has_secret_without_sign(line);
         if has_secret { Self::Nothing } else { self }
     }
+}
+
+/// Whether this is a JSON string in base64, like the data of a Kubernetes Secret that is split into keys. Many words are valid
+/// base64 too, so it must have padding, or be longer and encode text.
+fn is_base64(json: &str) -> bool {
+    let Some(text) = json.trim().strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) else {
+        return false;
+    };
+    let is_text = |byte: &u8| byte.is_ascii_graphic() || byte.is_ascii_whitespace();
+    BASE64_STANDARD
+        .decode(text)
+        .is_ok_and(|bytes| text.ends_with('=') || bytes.len() > 3 && bytes.iter().all(is_text))
 }
 
 /// Whether a line makes other lines secret: a section such as `[secrets]`, or a name or kind within quotation marks.
@@ -91,7 +106,8 @@ pub fn looks_secret(name: &str) -> bool {
     })
 }
 
-/// Whether any rule can apply to a text. This is much faster than the rules, which matters for an export of all keys.
+/// Whether any rule can apply to a text, apart from base64 within a document. This is much faster than the rules, which
+/// matters for an export of all keys.
 pub(super) fn is_suspect(text: &[u8]) -> bool {
     let letters: String = text
         .iter()
@@ -99,7 +115,10 @@ pub(super) fn is_suspect(text: &[u8]) -> bool {
         .map(|byte| char::from(byte.to_ascii_lowercase()))
         .collect();
     let mut parts = PARTS.split(' ').chain(WORDS.split(' ')).chain(["key", "token"]);
-    text.contains(&b'@') || text.contains(&b'\\') || parts.any(|part| letters.contains(part))
+    text.contains(&b'@')
+        || text.contains(&b'\\')
+        || parts.any(|part| letters.contains(part))
+        || str::from_utf8(text).is_ok_and(is_base64)
 }
 
 /// The words of a name in any common style, in lower case.

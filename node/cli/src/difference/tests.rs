@@ -76,6 +76,19 @@ fn long_values_are_cut_around_their_difference() {
 }
 
 #[test]
+fn the_data_of_a_split_kubernetes_secret_is_hidden_but_words_are_not() {
+    let is_shown = |text: &&str| {
+        let value = json(&format!("{text:?}"));
+        let changed = between("db/data/admin", &json("1"), &value, Reveal::ExceptSecrets);
+        let shown = preview("db/data/admin", &value, Reveal::ExceptSecrets).contains(text);
+        assert_eq!(changed.lines().concat().contains(text), shown, "{text}");
+        shown
+    };
+    assert_eq!(["cHc=", "aHVudGVy", "/+8A/w=="].into_iter().find(is_shown), None);
+    assert!(["main", "database", "Frankfurt123", "a=b"].iter().all(is_shown));
+}
+
+#[test]
 fn secrets_are_hidden_wherever_they_are() {
     for name in
         ["db/password", "apiKey", "GITHUB_TOKEN", "secrets/a", "PGPASSWORD", "private-key.pem"]
