@@ -120,6 +120,8 @@ pub enum Withheld {
     Revealed,
     #[error("it is dated in the future, and may have been changed here since")]
     OrderUnknown,
+    #[error("a merge may have written it here more than 30 days ago, so its true date is unknown")]
+    DateExpired,
     #[error("it would give devices access that they do not have here")]
     AdmitsDevices,
 }

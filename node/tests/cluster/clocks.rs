@@ -303,3 +303,31 @@ async fn a_member_with_timestamps_years_ahead_harms_no_other_and_can_join_again_
     assert!(clock.home.run(merge).contains("keep key ahead: it was written later here"));
     assert!(is_dated_correctly(&second).await);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_merge_does_not_take_the_write_of_a_much_earlier_merge_for_a_later_one() {
+    let site = Site::new();
+    let mut backups = Vec::new();
+    for (number, value) in [(1, "1"), (2, "2")] {
+        let home = site.home(number, "clustering_enabled: false\n");
+        let node = home.start_ready().await;
+        node.put("lamp", value).await;
+        let created = home.run(["backup", "create"]);
+        let file = home.data().join("backups").join(created.split(':').next().unwrap());
+        backups.push(file.display().to_string());
+    }
+    let clock =
+        TestClock::new(site.home(3, "clustering_enabled: false\ntombstone_retention: 1s\n"));
+    let node = clock.home.start_ready().await;
+    clock.home.run(["cluster", "merge", &backups[0]]);
+    clock.pass(31 * DAY);
+    let is_forgotten = async || {
+        let planned = clock.home.attempt(["cluster", "merge", &backups[1], "--dry-run"]);
+        String::from_utf8_lossy(&planned.stdout).contains("0 to replace")
+    };
+    wait::until("the original date is purged", is_forgotten).await;
+    let merged = clock.home.attempt(["cluster", "merge", &backups[1]]);
+    let printed = String::from_utf8(merged.stdout).unwrap();
+    assert!(printed.contains("withhold key lamp: a merge may have written it"), "{printed}");
+    assert_eq!((merged.status.code(), node.text("lamp").await), (Some(1), Some("1".to_owned())));
+}

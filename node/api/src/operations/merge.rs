@@ -4,12 +4,15 @@ mod plan;
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use kvs_client::{MergeAction, Merged, MergedRecord};
 use kvs_core::account::{AccountPath, may_change};
 use kvs_core::record_kind::RecordKind;
 use kvs_core::store_merge::provenance::Provenance;
 use kvs_core::store_merge::{MergeBatch, MergeStep};
-use kvs_core::{Kind, RecordId, ScopeSet, UnixMillis};
+use kvs_core::{
+    Body, Command, ContentType, Kind, RecordId, ScopeSet, Timestamp, UnixMillis, Value,
+};
 use kvs_runtime::cluster::has_recent_proof;
 use kvs_runtime::node::Node;
 use kvs_storage::writer::Write;
@@ -93,7 +96,9 @@ pub(crate) async fn merge(
         writes.push(Write { record, command });
     }
     if !is_dry_run && !writes.is_empty() {
+        let began = Timestamp::at(database.times().timestamp);
         let results = database.write_for(context.caller.subject(), writes).await?;
+        dates.extend([began, database.writer().last_timestamp()].into_iter().filter_map(mark));
         for ((record, provenance), result) in written.iter_mut().zip(results) {
             if is_written(result)? {
                 dates.extend(provenance.take());
@@ -109,6 +114,12 @@ pub(crate) async fn merge(
     }
     merged.records.extend(written.into_iter().map(|(record, _)| record));
     Ok(merged)
+}
+
+fn mark(written: Timestamp) -> Option<Write> {
+    let body = Body::Value(Value::plain(ContentType::bytes(), Bytes::new()));
+    let command = Command::put(body, new_version_id());
+    Some(Write { record: Provenance::mark(written).ok()?, command })
 }
 
 fn decode(body: &[u8]) -> Result<(MergeBatch, Vec<Offered>), Error> {

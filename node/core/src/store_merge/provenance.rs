@@ -4,6 +4,9 @@
 //! delete that found nothing to delete would leave no trace. So a merge saves the dates that a record would have if the
 //! stores had replicated, in `_system/merged/{hash of the record}`, and later merges compare with those.
 //!
+//! These dates expire. What stays is a mark for each hour in which a merge has written, so that a much later merge does not
+//! take such a write for a client's.
+//!
 //! Law, a property test: the order in which stores are merged does not change the values that result.
 
 use std::time::Duration;
@@ -11,6 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::{Kept, MergeContext, MergeStep, merge_record};
+use crate::clock::{Timestamp, UnixMillis};
 use crate::decide::{Command, Condition, Expiry};
 use crate::format::Format;
 use crate::id::VersionId;
@@ -21,6 +25,7 @@ use crate::{codec, fields};
 
 /// Stores of one incident are merged within days, and a large merge must not double the number of records for good.
 const LIFETIME: Duration = Duration::from_hours(30 * 24);
+const HOUR_MILLIS: u64 = 3_600_000;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Provenance {
@@ -35,6 +40,17 @@ impl Provenance {
     pub fn record(of: &RecordId) -> Result<RecordId, KeyError> {
         let hash = blake3::hash(&of.encode()).to_hex();
         Key::system(&format!("_system/merged/{}", &hash[..32])).map(RecordId::value)
+    }
+
+    /// The mark that a merge has written at about this time.
+    pub fn mark(written: Timestamp) -> Result<RecordId, KeyError> {
+        let hour = written.millis().0 / HOUR_MILLIS;
+        Key::system(&format!("_system/merged/hours/{hour}")).map(RecordId::value)
+    }
+
+    /// Whether the original date of a version would have expired, if a merge had written it.
+    pub fn would_have_expired(ours: &Version, now: UnixMillis) -> bool {
+        ours.timestamp.millis().after(LIFETIME) <= now
     }
 
     /// Nothing if the version is not a well-formed one of [`Self::command`].

@@ -322,8 +322,8 @@ impl Summary {
         }
         Err(Failure::new(
             "some records are withheld, so keep the backup; if more users could read them, correct the \
-             modes with `kvs chmod` and repeat the command, or add --allow-wider-access, which also admits edges; if they are dated in the \
-             future, restore the backup on a separate node, and copy those that you need",
+             modes with `kvs chmod` and repeat the command, or add --allow-wider-access, which also admits edges; if their \
+             dates are unknown or in the future, restore the backup on a separate node, and copy those that you need",
         ))
     }
 }

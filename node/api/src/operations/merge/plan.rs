@@ -7,7 +7,9 @@ use kvs_core::rules;
 use kvs_core::seen::Seen;
 use kvs_core::store_merge::access::{opens, reveals};
 use kvs_core::store_merge::provenance::{Provenance, merge_again};
-use kvs_core::store_merge::{MergeBatch, MergeContext, MergeStep, Offer, Withheld, is_merged};
+use kvs_core::store_merge::{
+    Kept, MergeBatch, MergeContext, MergeStep, Offer, Withheld, is_merged,
+};
 use kvs_core::wire::VersionError;
 use kvs_core::{Body, Key, Meta, RecordId, Timestamp, UnixMillis, Version, VersionId};
 use kvs_runtime::database::edges::EdgeRecord;
@@ -114,9 +116,17 @@ impl Planner {
             is_replaced_here: looks_later && is_in_history(view, record, version.uuid)?,
             new_id: new_version_id(),
         };
+        let is_undated = provenance.is_none() && !was_here;
         let (step, provenance) =
             merge_again(record, (ours.as_ref(), provenance.as_ref()), version, &context);
         let withheld = match (step.body(), RecordKind::of(record)) {
+            _ if step == MergeStep::Keep(Kept::Newer)
+                && is_undated
+                && version.timestamp > self.batch.replicated_up_to
+                && may_be_from_old_merge(view, ours.as_ref())? =>
+            {
+                Some(Withheld::DateExpired)
+            }
             _ if self.batch.may_open => None,
             (Some(body), RecordKind::Metadata) => {
                 opens_own_keys(view, &record.key, body)?.then_some(Withheld::OpensKeys)
@@ -155,6 +165,12 @@ impl Planner {
         }
         Ok(reveals(&there, &here.unwrap_or_default()))
     }
+}
+
+fn may_be_from_old_merge(view: &View<'_>, ours: Option<&Version>) -> Result<bool, StoreError> {
+    let old = ours.filter(|ours| Provenance::would_have_expired(ours, view.now));
+    let mark = old.and_then(|old| Provenance::mark(old.timestamp).ok());
+    Ok(mark.map(|mark| view.row(&mark)).transpose()?.flatten().is_some())
 }
 
 fn admits_devices(ours: Option<&Version>, theirs: &Version) -> bool {
