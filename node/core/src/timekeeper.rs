@@ -22,6 +22,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use self::misdated::Misdated;
+pub use self::misdated::MisdatedSpans;
 use self::now::RunningClock;
 pub use self::now::{Now, Reading};
 use self::safe_time::SafeTime;
@@ -154,6 +155,11 @@ impl Timekeeper {
     /// Whether timestamps do not tell which writes were made before this time.
     pub fn is_misdated(&self, time: UnixMillis) -> bool {
         self.misdated.contains(time)
+    }
+
+    /// The spans of [`Self::is_misdated`] that have ended.
+    pub const fn misdated_spans(&self) -> &MisdatedSpans {
+        &self.misdated.ended
     }
 
     /// As of the last reading.

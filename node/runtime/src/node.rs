@@ -7,6 +7,7 @@ pub mod edge;
 pub mod expiry;
 mod file_checks;
 pub mod loaded;
+mod misdated;
 pub mod problems;
 mod receipts;
 pub mod running;

@@ -145,7 +145,11 @@ impl View<'_> {
     }
 }
 
-fn row(store: &dyn Read, record: &RecordId) -> Result<Option<(LocalFields, Version)>, StoreError> {
+/// Like [`View::row`], for callers without a view.
+pub fn row(
+    store: &dyn Read,
+    record: &RecordId,
+) -> Result<Option<(LocalFields, Version)>, StoreError> {
     let row_key = record.encode();
     store.get(Column::Data, &row_key)?.map(|value| decode(&row_key, value)).transpose()
 }

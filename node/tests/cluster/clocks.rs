@@ -117,6 +117,31 @@ async fn after_a_correction_leases_end_on_time_and_the_past_is_not_guessed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_joins_after_a_wrong_clock_does_not_guess_the_past() {
+    let site = Site::new();
+    let [first, second] = site.cluster::<2>("");
+    let clock = TestClock::new(first.without_setting("seed_nodes"));
+    let first = clock.home.start_ready().await;
+    first.put("lamp", "1").await;
+    clock.set(HOUR);
+    first.put("lamp", "2").await;
+    clock.set(0);
+    until_clock_problems(&first.client(), &["timestamps-ahead"]).await;
+    let misdated = SystemClock.now().0;
+    clock.pass(3 * HOUR);
+    until_clock_problems(&first.client(), &[]).await;
+
+    let clock = TestClock::new(second);
+    clock.set(3 * HOUR);
+    let second = clock.home.start_ready().await;
+    let is_refused = async || {
+        let read = second.client().at(misdated).get("lamp").await;
+        read.is_err_and(|error| error.to_string().contains("wrong dates"))
+    };
+    wait::until("the new member knows of the wrong clock", is_refused).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_rollback_can_be_undone_right_after_a_stop_of_months() {
     let site = Site::new();
     let clock = TestClock::new(site.home(1, ""));

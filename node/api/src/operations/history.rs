@@ -7,6 +7,7 @@ use kvs_core::{
     consul,
 };
 use kvs_runtime::database::Database;
+use kvs_runtime::node::Node;
 use kvs_storage::caller::Caller;
 use kvs_storage::records::{Moment, View};
 use kvs_storage::writer::Receipt;
@@ -101,15 +102,15 @@ pub(crate) fn moment(
         )));
     }
     if !is_timestamp {
-        check_dated(database, at, now)?;
+        check_dated(&context.node, at, now)?;
     }
     Ok(Moment { at, oldest: database.oldest_revision() })
 }
 
 /// Refuses a time at which timestamps were not dates. One that is yet to come can only be a timestamp.
-fn check_dated(database: &Database, at: UnixMillis, now: Now) -> Result<(), Error> {
-    let has_passed = at <= now.time.after(database.settings().max_clock_drift.into());
-    if has_passed && database.clock().with_keeper(|keeper, _| keeper.is_misdated(at)) {
+fn check_dated(node: &Node, at: UnixMillis, now: Now) -> Result<(), Error> {
+    let has_passed = at <= now.time.after(node.database().settings().max_clock_drift.into());
+    if has_passed && node.is_misdated(at)? {
         return Err(Error::PastUnknown(format!(
             "writes around {} have wrong dates, because a clock was wrong; take a timestamp from the \
              history instead, and add `by_timestamp` (`kvs rollback --by-timestamp`)",

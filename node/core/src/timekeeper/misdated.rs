@@ -14,9 +14,13 @@ const MAX_SPANS: usize = 64;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Misdated {
-    ended: Vec<Range<UnixMillis>>,
+    pub(super) ended: MisdatedSpans,
     open: Option<Difference>,
 }
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct MisdatedSpans(Vec<Range<UnixMillis>>);
 
 /// Timestamps and time differ. Which of them was wrong shows when that ends.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -52,17 +56,8 @@ impl Misdated {
             open.ahead_since.take_if(|_| has_jumped);
             open.has_writes &= open.latest_time.since(now.time) <= drift;
             if let Some(start) = open.start() {
-                self.add(start..now.time.max(now.timestamp));
+                self.ended.add(start..now.time.max(now.timestamp));
             }
-        }
-    }
-
-    fn add(&mut self, span: Range<UnixMillis>) {
-        self.ended.push(span);
-        if self.ended.len() > MAX_SPANS {
-            let oldest = self.ended.remove(0);
-            let next = &mut self.ended[0];
-            *next = oldest.start.min(next.start)..oldest.end.max(next.end);
         }
     }
 
@@ -74,7 +69,33 @@ impl Misdated {
 
     pub(super) fn contains(&self, time: UnixMillis) -> bool {
         self.open.and_then(Difference::start).is_some_and(|start| start <= time)
-            || self.ended.iter().any(|span| span.contains(&time))
+            || self.ended.contains(time)
+    }
+}
+
+impl MisdatedSpans {
+    pub fn contains(&self, time: UnixMillis) -> bool {
+        self.0.iter().any(|span| span.contains(&time))
+    }
+
+    /// These spans, and those of `others` that they do not cover yet.
+    #[must_use]
+    pub fn with(mut self, others: &Self) -> Self {
+        for other in &others.0 {
+            if !self.0.iter().any(|span| span.start <= other.start && other.end <= span.end) {
+                self.add(other.clone());
+            }
+        }
+        self
+    }
+
+    fn add(&mut self, span: Range<UnixMillis>) {
+        self.0.push(span);
+        if self.0.len() > MAX_SPANS {
+            let oldest = self.0.remove(0);
+            let next = &mut self.0[0];
+            *next = oldest.start.min(next.start)..oldest.end.max(next.end);
+        }
     }
 }
 

@@ -29,7 +29,7 @@ use crate::cluster::{self, ClusterError, ClusterSlot};
 use crate::database::{Opened, StartDatabaseError, purge_without_cluster};
 use crate::node::loaded::LoadedFiles;
 use crate::node::{DenialCounts, Node};
-use crate::node::{accounts, edge, file_checks, problems, receipts};
+use crate::node::{accounts, edge, file_checks, misdated, problems, receipts};
 
 /// How long a node that stops waits for each of its parts, in addition to `drain_timeout` for its
 /// clients.
@@ -173,6 +173,7 @@ impl Running {
             database.lifecycle().spawn_until_stop(purge_without_cluster(database.clone()));
         }
         database.lifecycle().spawn_until_stop(receipts::maintain(node.clone()));
+        database.lifecycle().spawn_until_stop(misdated::share(node.clone()));
         edge::runner::start(&node);
         database.lifecycle().spawn_until_stop(problems::log_changes(node.clone()));
         Ok(Self { node, writer: thread, _lock: lock })
