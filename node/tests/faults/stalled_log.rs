@@ -1,4 +1,6 @@
-//! Whatever collects the output of a node stops reading it.
+//! Whatever collects the output of a node stops reading it, or ends.
+
+use std::os::fd::OwnedFd;
 
 use rustix::fs::{CWD, FileType, Mode, OFlags, mknodat, open};
 
@@ -10,10 +12,11 @@ async fn a_node_whose_log_is_not_read_says_so_and_still_works_and_stops() {
     let home = site.home(1, "").with_launcher(&["sh", "-c", r#"exec "$0" "$@" > pipe"#]);
     let path = home.folder().join("pipe");
     mknodat(CWD, &path, FileType::Fifo, Mode::RWXU, 0).unwrap();
-    let pipe =
-        open(&path, OFlags::RDWR | OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty()).unwrap();
-    let fill = || while rustix::io::write(&pipe, b"\n").is_ok() {};
-    fill();
+    let open_pipe =
+        || open(&path, OFlags::RDWR | OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty()).unwrap();
+    let fill = |pipe: &OwnedFd| while rustix::io::write(pipe, b"\n").is_ok() {};
+    let pipe = open_pipe();
+    fill(&pipe);
     let node = home.start();
     node.wait_for_problem("log-stalled").await;
     node.wait_until_ready().await;
@@ -28,6 +31,12 @@ async fn a_node_whose_log_is_not_read_says_so_and_still_works_and_stops() {
     };
     wait::until("the waiting lines arrive", has_greeting).await;
     node.wait_for_no_problems().await;
-    fill();
+
+    drop(pipe);
+    home.run(["backup", "create"]);
+    node.wait_for_problem("log-stalled").await;
+    let pipe = open_pipe();
+    node.wait_for_no_problems().await;
+    fill(&pipe);
     node.stop().await;
 }

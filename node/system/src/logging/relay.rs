@@ -7,7 +7,7 @@ use std::io::{self, Write};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
-use std::sync::mpsc::{self, Sender, SyncSender};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender, SyncSender};
 use std::thread;
 use std::time::Duration;
 
@@ -15,11 +15,15 @@ use std::time::Duration;
 const PATIENCE: Duration = Duration::from_millis(500);
 const PATIENCE_AT_EXIT: Duration = Duration::from_secs(3);
 const MAX_QUEUED_BYTES: usize = 1 << 20;
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Its bytes, and where to report that it was written.
+type Line = (Vec<u8>, SyncSender<io::Result<()>>);
 
 /// Each write must have whole lines.
 #[derive(Clone, Debug)]
 pub struct Relay {
-    lines: Sender<(Vec<u8>, SyncSender<io::Result<()>>)>,
+    lines: Sender<Line>,
     backlog: Arc<Backlog>,
 }
 
@@ -27,46 +31,67 @@ pub struct Relay {
 struct Backlog {
     bytes: AtomicUsize,
     is_stalled: AtomicBool,
+    /// Whether the last line could not be written, as on a full disk or to a closed pipe.
+    is_failing: AtomicBool,
     dropped: AtomicU64,
 }
 
 impl Relay {
-    pub fn start(
-        mut write: impl FnMut(&[u8]) -> io::Result<()> + Send + 'static,
-    ) -> io::Result<Self> {
+    pub fn start(write: impl FnMut(&[u8]) -> io::Result<()> + Send + 'static) -> io::Result<Self> {
         let (lines, queue) = mpsc::channel();
         let relay = Self { lines, backlog: Arc::default() };
         let backlog = relay.backlog.clone();
-        thread::Builder::new().name("kvs-log".to_owned()).spawn(move || {
-            for (line, reply) in queue {
-                let result = write(&line);
-                if backlog.bytes.fetch_sub(line.len(), SeqCst) == line.len() {
-                    backlog.is_stalled.store(false, SeqCst);
-                }
-                let _no_longer_awaited = reply.send(result);
-            }
-        })?;
+        let writing = move || backlog.write_lines(&queue, write);
+        thread::Builder::new().name("kvs-log".to_owned()).spawn(writing)?;
         Ok(relay)
     }
 
-    /// While the destination does not keep up, returns the number of lines that were dropped since the start.
+    /// While the destination fails or does not keep up, returns the number of lines that were dropped since the start.
     pub fn stall(&self) -> Option<u64> {
-        let Backlog { bytes, is_stalled, dropped } = &*self.backlog;
-        (is_stalled.load(SeqCst) && bytes.load(SeqCst) > 0).then(|| dropped.load(SeqCst))
+        let Backlog { is_failing, dropped, .. } = &*self.backlog;
+        (self.is_stalled() || is_failing.load(SeqCst)).then(|| dropped.load(SeqCst))
+    }
+
+    fn is_stalled(&self) -> bool {
+        self.backlog.is_stalled.load(SeqCst) && self.backlog.bytes.load(SeqCst) > 0
     }
 
     /// Waits briefly for the queued lines, since the last ones say why the process ends.
     pub fn finish(&self) {
         let (reply, written) = mpsc::sync_channel(1);
-        if self.stall().is_some() && self.lines.send((Vec::new(), reply)).is_ok() {
+        if self.is_stalled() && self.lines.send((Vec::new(), reply)).is_ok() {
             let _may_still_be_stalled = written.recv_timeout(PATIENCE_AT_EXIT);
+        }
+    }
+}
+
+impl Backlog {
+    /// The last line that has failed is tried again, since a quiet node would not notice that its log has recovered.
+    fn write_lines(&self, queue: &Receiver<Line>, mut write: impl FnMut(&[u8]) -> io::Result<()>) {
+        let mut failed: Option<Vec<u8>> = None;
+        loop {
+            let patience = if failed.is_some() { RETRY_INTERVAL } else { Duration::MAX };
+            match queue.recv_timeout(patience) {
+                Ok((line, reply)) => {
+                    let result = write(&line);
+                    if self.bytes.fetch_sub(line.len(), SeqCst) == line.len() {
+                        self.is_stalled.store(false, SeqCst);
+                    }
+                    self.dropped.fetch_add(failed.is_some().into(), SeqCst);
+                    failed = result.is_err().then_some(line);
+                    let _no_longer_awaited = reply.send(result);
+                }
+                Err(RecvTimeoutError::Timeout) => drop(failed.take_if(|line| write(line).is_ok())),
+                Err(RecvTimeoutError::Disconnected) => return,
+            }
+            self.is_failing.store(failed.is_some(), SeqCst);
         }
     }
 }
 
 impl Write for Relay {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let (backlog, is_stalled) = (&self.backlog, self.stall().is_some());
+        let (backlog, is_stalled) = (&self.backlog, self.is_stalled());
         if is_stalled && backlog.bytes.load(SeqCst) >= MAX_QUEUED_BYTES {
             backlog.dropped.fetch_add(1, SeqCst);
             return Ok(line.len());
