@@ -1,4 +1,4 @@
-# The cluster's name, from which all others are made. Empty, the release's. At most 40 characters.
+# The name of the cluster, of at most 40 characters. The names of its objects begin with it. The default is the name of the release.
 name: ""
 
 # Labels of the KvsCluster.

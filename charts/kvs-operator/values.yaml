@@ -1,76 +1,76 @@
 # The name of the objects. The default is the name of the release. Changing it replaces them.
 name: ""
 
-# How many operators. One acts; another takes over within seconds.
+# The number of operator pods. One of them is the leader, and another takes over within seconds if it fails.
 replicas: 2
 
 image:
   # The operator's image, without a tag.
   repository: kvs-operator
-  # Its tag. Empty, the chart's appVersion.
+  # The tag of that image. The default is the chart's appVersion.
   tag: ""
-  # When it is fetched. Empty, Kubernetes decides by the tag.
+  # The pull policy of that image. By default, Kubernetes chooses it by the tag.
   pullPolicy: ""
 
-# The image of nodes, where a KvsCluster names none. Empty, kvs with the chart's appVersion.
+# The image of the nodes, unless a KvsCluster names one. The default is `kvs` with the chart's appVersion.
 nodeImage: ""
 
-# Secrets with which the operator's image is fetched, each as `{name: NAME}`. For that of nodes there is
+# Secrets for pulling the operator's image, each as `{name: NAME}`. For the image of the nodes, set
 # `spec.imagePullSecrets` in each KvsCluster.
 imagePullSecrets: []
 
-# Namespaces to look after. Empty, all of them. With some, the operator has rights in these alone, to its
-# lease in the release's, and none in the whole cluster.
+# The namespaces that the operator manages. The default is all of them. With a list, the operator has no cluster-wide
+# permissions, but only those for these namespaces and for its Lease in the release's namespace.
 watchNamespaces: []
 
 crds:
-  # Installs the definitions of the kinds. They stay when the release is uninstalled, and so do clusters.
+  # Installs the CRDs. Uninstalling the release deletes neither the CRDs nor any cluster.
   install: true
 
 log:
-  # What to log, as `info` or `kvs_operator=debug,info`.
+  # The log filter, such as `info` or `kvs_operator=debug,info`.
   filter: info
-  # Logs JSON, for collectors.
+  # Writes the log as JSON.
   json: false
 
-# CPU and memory of each operator.
+# The CPU and memory of each operator pod.
 resources:
   requests: {cpu: 50m, memory: 32Mi}
   limits: {memory: 128Mi}
 
-# Labels of the machines on which operators may run.
+# Labels that machines must have to run the operator.
 nodeSelector: {}
 
-# Taints that operators tolerate.
+# The taints that the operator's pods tolerate.
 tolerations: []
 
-# Rules by which operators are placed. Empty, on different machines where there are some.
+# The affinity of the operator's pods. The default prefers a different machine for each pod.
 affinity: {}
 
-# The operators' priority class.
+# The priority class of the operator's pods.
 priorityClassName: ""
 
-# Further labels of the operators' pods.
+# Additional labels of the operator's pods.
 podLabels: {}
 
-# Further annotations of the operators' pods.
+# Additional annotations of the operator's pods.
 podAnnotations: {}
 
-# Lets whoever may view or edit a namespace view or edit its clusters, by roles that join Kubernetes' own.
+# Creates aggregated ClusterRoles, so that users who may view or edit a namespace may also view or edit its clusters.
 userRoles: true
 
-# Gives the objects the names and the selector that they have in install.yaml. Helm sees by itself whether an existing
+# Gives the objects the names and the selector that they have in install.yaml. Helm detects whether an existing
 # operator has them, so set this only to take one over with Argo CD or `helm template`.
 manifestNames: false
 
 monitoring:
-  # Makes a ServiceMonitor of the operator, for Prometheus' operator.
+  # Creates a ServiceMonitor for the operator, which requires the Prometheus Operator.
   serviceMonitor: false
-  # Makes a PrometheusRule with alerts about clusters and the operator. They need the figures of both: by
-  # serviceMonitor here and `monitoring: true` in each KvsCluster, or fetched in another way. Otherwise
+  # Creates a PrometheusRule with alerts about clusters and the operator. The alerts need the metrics of both, so set
+  # `serviceMonitor` here and `monitoring: true` in each KvsCluster, or scrape them in another way. Otherwise,
   # KvsOperatorMissing and KvsNoFigures fire.
   prometheusRule: false
-  # Makes a ConfigMap with a dashboard, which Grafana's sidecar finds by the label grafana_dashboard.
+  # Creates a ConfigMap with a dashboard, which Grafana's sidecar finds by the label grafana_dashboard.
   dashboard: false
-  # Further labels of these, by which a Prometheus finds them.
+  # Additional labels of these objects, which Prometheus may select by.
   labels: {}

@@ -26,9 +26,9 @@ use super::allocator;
 /// Prints the addresses and the data directory of the node once it is ready, or after 10 seconds what it waits for. Ctrl-C
 /// or SIGTERM stops it after its requests have finished.
 ///
-/// On SIGHUP, and when the files change, the node reloads `log_level`, `backup_schedule`, the rate limits, the cluster
-/// file, and the certificates of `tls` and `peer_tls`; other settings need a restart. On SIGHUP a node in the background
-/// also reopens its log file.
+/// On SIGHUP, and when the files change, the node reloads `log_level`, `backup_schedule`, `links`, `join_only`, the rate
+/// limits, the cluster file, and the certificates of `tls` and `peer_tls`; other settings need a restart. On SIGHUP a node in
+/// the background also reopens its log file.
 ///
 /// Each setting is also an option, such as `--limits.value-size`, and a variable, such as `KVS__PORT`. Options take
 /// precedence over variables, and these over the file. A relative `data_dir` in the file is relative to the folder of the file.
