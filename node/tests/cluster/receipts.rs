@@ -233,3 +233,24 @@ async fn a_node_that_has_missed_deployments_restores_the_one_before_them() {
         [Some("1".into()), None]
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failed_rollout_names_the_nodes_that_its_undo_has_not_reached() {
+    let site = Site::new();
+    let homes = site.cluster::<2>("");
+    let [first, second] = homes.each_ref().map(Home::start);
+    all_connected(&[&first, &second]).await;
+    let files = tempfile::tempdir().unwrap();
+    std::fs::write(files.path().join("a"), "1").unwrap();
+    let apply = |check: &str| {
+        let folder = files.path().to_str().unwrap();
+        let failed =
+            homes[0].attempt(["apply", folder, "--under", "shop", "--yes", "--check", check]);
+        assert_eq!(failed.status.code(), Some(6));
+        String::from_utf8(failed.stderr).unwrap()
+    };
+    let printed = apply("false");
+    assert!(printed.ends_with("The rollout was undone.\n"), "{printed}");
+    let printed = apply(&format!("kill -9 {}; false", second.pid()));
+    assert!(printed.contains("The undo of shop has not reached node2,"), "{printed}");
+}

@@ -172,6 +172,14 @@ pub(super) fn lacking_edges(delivery: &Delivery) -> Vec<String> {
     first_lines(lacking, "edge")
 }
 
+/// The names of the first nodes and edges whose last confirmation is of this deployment.
+pub(super) fn last_confirming(delivery: &Delivery, id: &str) -> Vec<String> {
+    let nodes = delivery.nodes.iter().map(|node| (&node.name, &node.confirmed));
+    let edges = delivery.edges.iter().map(|edge| (&edge.name, &edge.confirmed));
+    let found = nodes.chain(edges).filter(|(_, confirmed)| confirmed.as_deref() == Some(id));
+    first_lines(found.map(|(name, _)| name.clone()), "machine")
+}
+
 /// A line about each of the first edges that may not read all keys of the deployment.
 pub(super) fn withheld(edges: &[WithheldKey]) -> Vec<String> {
     first_lines(

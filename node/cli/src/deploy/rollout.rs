@@ -1,5 +1,6 @@
 //! Applies the stages in turn: each is written, delivered and checked before the next one begins.
 
+use futures_util::future::join_all;
 use kvs_client::DeploymentState;
 use kvs_client::full::{Deployment, DeploymentKind, DeploymentRequest, LastStage};
 use tokio::time::Instant;
@@ -256,7 +257,7 @@ impl<'a> Rollout<'a> {
     }
 
     async fn undo(&self, written: &Written<'_>, reason: &str) -> Failure {
-        let (mut kept, mut stages) = (Vec::new(), written.iter().rev());
+        let (mut kept, mut undone, mut stages) = (Vec::new(), Vec::new(), written.iter().rev());
         while let Some((plan, deployment)) = stages.next() {
             let (prefix, list) = (plan.prefix(), self.writer.command("list", plan.prefix()));
             let Some(undo) = self.writer.undo_stage(plan, deployment).await else {
@@ -277,10 +278,12 @@ impl<'a> Rollout<'a> {
                     "{prefix} is back at {earlier}, which has not passed its check either; to choose a rollback, see: {list}"
                 ));
             }
+            undone.push((deployment, undo));
         }
-        if kept.is_empty() {
-            return Failure::with_code(format!("{reason}\nThe rollout was undone."), exit::UNDONE);
-        }
-        Failure::with_code(format!("{reason}\n{}", kept.join("\n")), exit::UNKNOWN)
+        let code = if kept.is_empty() { exit::UNDONE } else { exit::UNKNOWN };
+        let mut lines = if kept.is_empty() { vec!["The rollout was undone.".into()] } else { kept };
+        let waits = undone.iter().map(|(bad, undo)| self.writer.wait_for_undo(bad, undo));
+        lines.extend(join_all(waits).await.into_iter().flatten());
+        Failure::with_code(format!("{reason}\n{}", lines.join("\n")), code)
     }
 }

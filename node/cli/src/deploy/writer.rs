@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kvs_client::full::{Deployment, DeploymentRequest};
+use kvs_client::full::{Delivery, Deployment, DeploymentRequest};
 use kvs_client::{Client, ClientError, ErrorClass, ErrorCode};
 use tokio::time::{Instant, sleep};
 
@@ -16,6 +16,8 @@ use crate::{CommandResult, Failure, output};
 /// For how long a request is repeated at most. A node restarts within this time.
 const PATIENCE: Duration = Duration::from_secs(30);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
+/// A job that was cancelled is killed soon, and should report the undo before that.
+const UNDO_WAIT: kvs_config::Duration = kvs_config::Duration::seconds(5);
 
 /// A client that stays on one address, since a node recognizes a repeated request. Behind a load balancer, its session keeps the
 /// requests in order, and a deployment that two nodes have written is merged into one, since it has one id and equal values.
@@ -140,6 +142,25 @@ impl Writer<'_> {
             "is not confirmed after the --timeout of {}",
             self.options.timeout
         )))
+    }
+
+    /// Waits briefly for the nodes and edges that have confirmed a bad deployment, and warns if one lacks its undo. That
+    /// deployment may be the very reason why the undo does not arrive.
+    pub(super) async fn wait_for_undo(
+        &self,
+        bad: &Deployment,
+        undo: &Deployment,
+    ) -> Option<String> {
+        let Deployment { prefix, id, .. } = undo;
+        let lagging = |found: &Delivery| delivery::last_confirming(found, &bad.id);
+        let timeout = self.options.timeout.min(UNDO_WAIT);
+        let found = delivery::wait(self.client, (prefix, id), timeout, |it| lagging(it).is_empty());
+        let names = Some(lagging(&found.await.ok()?)).filter(|names| !names.is_empty())?;
+        Some(format!(
+            "The undo of {prefix} has not reached {}, where the undone values may still be in use; see: {}",
+            names.join(", "),
+            self.command("status", prefix)
+        ))
     }
 
     /// Names the edges that may not read all keys of a deployment.
