@@ -57,7 +57,7 @@ struct Create {
     #[arg(long, default_value = "30d")]
     ttl: String,
 
-    /// Prefix that each device copies from the hub; can be repeated
+    /// Prefix that each device copies from the hub, with `{name}` for its name; can be repeated
     #[arg(long, value_name = "PREFIX", required_unless_present = "push")]
     pull: Vec<String>,
 
