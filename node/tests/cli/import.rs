@@ -431,3 +431,16 @@ fn only_the_first_file_that_exceeds_a_batch_is_sent() {
     assert!(matches!(requests[..], [first, second] if first == second), "{errors}");
     assert_eq!(node.run(["get", "c"]).trim_end(), "1");
 }
+
+#[test]
+fn a_deployment_of_an_exported_folder_keeps_keys_that_look_like_backup_files() {
+    let node = OneNode::new();
+    for key in ["shop/name", "shop/billing/settings.bak"] {
+        node.run(["put", key, "1"]);
+    }
+    node.run(["export", "shop", "--as", "dir", "-o", "config"]);
+    node.machine.file("config/name.bak", "2");
+    node.run(["apply", "config", "--under", "shop", "--yes"]);
+    let keys = node.run(["tree", "shop"]);
+    assert!(keys.contains("settings.bak") && !keys.contains("name.bak"), "{keys}");
+}

@@ -109,8 +109,9 @@ pub(super) fn of_folder(
     reading: Reading,
     excluded: &[PathBuf],
 ) -> io::Result<impl Iterator<Item = (Arc<SourceFile>, Step)> + use<>> {
-    let listed = walk::list(root, only, &reading, excluded)?;
-    let folder = Folder { root: root.to_owned(), verbatim: verbatim_names(root)?, reading };
+    let verbatim = verbatim_names(root)?;
+    let listed = walk::list(root, only, &reading, excluded, &verbatim)?;
+    let folder = Folder { root: root.to_owned(), verbatim, reading };
     let roots = listed.iter().map(|file| file.step.is_none().then(|| folder.root_key(&file.name)));
     let contested = claims::contested(roots);
     let listed = listed.into_iter().zip(contested);

@@ -1,5 +1,6 @@
 //! Lists the files of a folder, and says why others are not read.
 
+use std::collections::HashSet;
 use std::ffi::OsStr;
 use std::fs::{self, DirEntry};
 use std::io;
@@ -31,11 +32,13 @@ pub(super) fn list(
     only: Option<&OsStr>,
     reading: &Reading,
     excluded: &[PathBuf],
+    verbatim: &HashSet<String>,
 ) -> io::Result<Vec<Listed>> {
     let root = root.canonicalize()?;
     let mut walk = Walk {
         reading,
         excluded,
+        verbatim,
         boundary: Boundary::around(&root)?,
         open: Vec::new(),
         listed: Vec::new(),
@@ -54,6 +57,8 @@ pub(super) fn list(
 struct Walk<'a> {
     reading: &'a Reading,
     excluded: &'a [PathBuf],
+    /// The files that are read even if they look like leftovers.
+    verbatim: &'a HashSet<String>,
     boundary: Boundary,
     /// The folders that are being listed, without symbolic links.
     open: Vec<PathBuf>,
@@ -164,9 +169,9 @@ impl Walk<'_> {
         is_admitted
     }
 
-    /// An import reads leftovers, since an export may have written keys with such names.
+    /// An import reads all leftovers, since the export of an earlier release may have written keys with such names.
     fn file(&mut self, name: &str) {
-        if is_leftover(name.rsplit('/').next().unwrap_or(name)) {
+        if is_leftover(name) && !self.verbatim.contains(name) {
             if self.reading.is_strict() {
                 return self.leave_out(name, "backup or system file");
             }
@@ -193,9 +198,9 @@ fn resolve(link: &Path) -> io::Result<PathBuf> {
     })
 }
 
-/// Whether editors, merge tools or file managers create files with this name.
-fn is_leftover(name: &str) -> bool {
-    let name = name.to_ascii_lowercase();
+/// Whether editors, merge tools or file managers create files with the name that ends this path.
+pub(crate) fn is_leftover(path: &str) -> bool {
+    let name = path.rsplit('/').next().unwrap_or(path).to_ascii_lowercase();
     ["~", ".bak", ".orig", ".rej", ".swp", ":zone.identifier"].iter().any(|end| name.ends_with(end))
         || name.starts_with('#') && name.ends_with('#')
         || name.starts_with("~$")
