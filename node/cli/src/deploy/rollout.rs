@@ -186,8 +186,8 @@ impl<'a> Rollout<'a> {
             Ok(Err(failure)) if self.undoes(written) => Err(Stop::Leave(failure.map_reason(|reason| {
                 let undo = self.writer.command("undo", prefix);
                 format!(
-                    "{reason}\nNothing was undone, and the check has not run. Run the command again to continue, with a \
-                     share such as --wait=90% if some are offline, or: {undo}"
+                    "{reason}\nNothing was undone, and the check has not run. Run the command again to continue, with \
+                     --wait=PERCENT for the share that is online if some are not, or: {undo}"
                 )
             }))),
             Ok(Err(failure)) => Err(Stop::Leave(failure)),
