@@ -124,7 +124,7 @@ impl<H: Host> Mirror<H> {
                         self.refused.insert(hub.key, Unsent::Deferred(obstacle));
                     }
                     Verdict::Push { is_conflict } => {
-                        writes.extend(is_conflict.then_some(Incoming::Losing(hub)));
+                        writes.extend(is_conflict.then(|| self.losing(hub)));
                         pushed.push(local);
                     }
                     Verdict::Return { is_conflict } => {
@@ -160,7 +160,7 @@ impl<H: Host> Mirror<H> {
             let found = self.host.read(std::slice::from_ref(&hub.key)).await?;
             if hub.content.is_some() && found.iter().any(|local| local.entry.content != hub.content)
             {
-                overtaken.push(Incoming::Losing(hub));
+                overtaken.push(self.losing(hub));
             }
         }
         if overtaken.is_empty() { Ok(()) } else { self.host.write(&self.state, overtaken).await }
@@ -174,9 +174,8 @@ impl<H: Host> Mirror<H> {
             let entries = self.read_hub(keys).await?;
             let listed = entries.iter().map(Ticket::id_of).collect();
             let locals = guarded.drain(..entries.len()).collect();
-            self.host
-                .write(&self.state, entries.into_iter().map(Incoming::Losing).collect())
-                .await?;
+            let losing = entries.into_iter().map(|hub| self.losing(hub)).collect();
+            self.host.write(&self.state, losing).await?;
             if !self.try_push(at, locals, listed, echoes).await?.is_empty() {
                 return Err(Fault::Outdated);
             }

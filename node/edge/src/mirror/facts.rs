@@ -3,7 +3,7 @@
 use kvs_types::{Timestamp, UnixMillis};
 
 use super::verdict::{Facts, Provenance};
-use super::{Host, Local, Mirror};
+use super::{Host, Incoming, Local, Mirror};
 use crate::is_within;
 use crate::message::Entry;
 use crate::status::CopyState;
@@ -59,9 +59,20 @@ impl<H: Host> Mirror<H> {
 
     fn is_unseen(&self, hub: &Entry, local: Provenance) -> bool {
         let was_equal = matches!(local, Provenance::Returned | Provenance::Delivered);
-        self.state.pushes.forks.iter().any(|fork| hub.written > Some(fork.agreed))
+        self.is_from_fork(hub)
             || was_equal && self.is_from_gap(hub)
             || hub.content.is_some() && (was_equal || self.is_awaited(&hub.key))
+    }
+
+    fn is_from_fork(&self, hub: &Entry) -> bool {
+        self.state.pushes.forks.iter().any(|fork| hub.written > Some(fork.agreed))
+    }
+
+    /// Another disk can write a value again that the edge had long ago, such as `true`. That is a write of its own, which
+    /// no client here has seen.
+    pub(super) fn losing(&self, hub: Entry) -> Incoming {
+        let may_be_new = self.is_from_fork(&hub) || self.is_from_gap(&hub);
+        Incoming::Losing(hub, if may_be_new { self.state.delivered_up_to } else { Timestamp::MIN })
     }
 
     fn is_awaited(&self, key: &str) -> bool {

@@ -233,8 +233,9 @@ pub enum Incoming {
     Returned(Entry, Option<VersionId>),
     /// The same, and the edge's version is listed as the loser of a conflict.
     Winning(Entry, Option<VersionId>),
-    /// The hub's version of a key that is about to be pushed. It is listed as the loser, unless the edge has had it.
-    Losing(Entry),
+    /// The hub's version of a key that is about to be pushed. It is listed as the loser, unless a write after this
+    /// timestamp has replaced the same content at the edge.
+    Losing(Entry, Timestamp),
     /// A copy that is no longer pulled. It is deleted under the same condition.
     Evicted(String, Option<VersionId>),
 }

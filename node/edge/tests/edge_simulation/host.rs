@@ -138,7 +138,7 @@ impl SimulatedHost {
             {
                 return;
             }
-            Incoming::Losing(hub) => {
+            Incoming::Losing(hub, _) => {
                 return world.edges[self.edge].store.conflicts.extend(hub.content);
             }
             Incoming::Winning(hub, _) => {

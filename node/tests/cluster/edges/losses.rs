@@ -224,6 +224,41 @@ async fn an_edge_that_goes_back_to_a_snapshot_undoes_nothing_and_keeps_its_new_w
     assert!(conflicts(&clock.home).contains(&"state/again 2 3".to_owned()));
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn what_a_write_after_a_snapshot_replaces_is_listed_although_the_key_had_that_before() {
+    let hub = Hub::start("").await;
+    let (home, edge) = hub.shop("").await;
+    edge.put("state/b", "1").await;
+    edge.delete("state/b").await;
+    for key in ["state/a", "state/b"] {
+        edge.put(key, "2").await;
+    }
+    until_mirrored(&edge.client()).await;
+    edge.stop().await;
+    let snapshot = home.copied("snapshot", home.address());
+    let edge = start_edge(&home).await;
+    edge.put("state/c", "1").await;
+    until_value(&hub.root, "state/c", Some("1")).await;
+    edge.put("state/a", "1").await;
+    edge.delete("state/b").await;
+    edge.delete("state/c").await;
+    until_mirrored(&edge.client()).await;
+    edge.stop().await;
+
+    home.restore(&snapshot);
+    hub.proxy.cut();
+    let edge = home.start_ready().await;
+    // The client finds the last one absent, as it is at the hub.
+    for key in ["state/a", "state/b", "state/c"] {
+        edge.put(key, "3").await;
+    }
+    hub.proxy.repair();
+    until_mirrored(&edge.client()).await;
+    let mut listed = conflicts(&home);
+    listed.sort();
+    assert_eq!(listed, ["state/a 1 3", "state/b null 3"]);
+}
+
 /// Each with its key, the value that lost, and the one that won.
 fn conflicts(edge: &Home) -> Vec<String> {
     let describe = |line: &str| {

@@ -3,8 +3,8 @@
 use kvs_core::conflict::{Conflict, KEPT, Winner};
 use kvs_core::flags::with_flags;
 use kvs_core::{
-    Body, Command, Condition, ContentType, Expiry, Format, Key, RecordId, Superseded, Timestamp,
-    UnixMillis, Value, Version, VersionId,
+    Body, Command, Condition, ContentType, Expiry, Format, Head, Key, RecordId, Superseded,
+    Timestamp, UnixMillis, Value, Version, VersionId,
 };
 use kvs_edge::message::Entry;
 use kvs_edge::mirror::Fault;
@@ -40,15 +40,29 @@ pub(super) fn as_version(hub: &Entry, local: &Version) -> Result<Version, Fault>
     })
 }
 
-/// Whether the history of the key has the hub's content, so that a client has replaced that knowingly.
-pub(super) fn was_seen(view: &View<'_>, key: &Key, hub: &Entry) -> Result<bool, StoreError> {
-    let (start, end) = rows::revisions_of(&RecordId::value(key.clone()));
-    let mut revisions = view.read.scan(Column::Revisions, &start, &end);
-    while let Some((row_key, row)) = revisions.next()? {
-        let (_, version) = rows::read_revision(row_key, row.to_vec())?;
-        if mirrored::entry(key, Some(&version), UnixMillis(0))?.content == hub.content {
+/// Whether one of the writes after `since`, of which `write` is the last, has replaced the hub's content knowingly. A client
+/// that has created the key after the `start` of this node knew it to be absent, even without a tombstone.
+pub(super) fn was_seen(
+    view: &View<'_>,
+    key: &Key,
+    mut write: Head,
+    hub: &Entry,
+    since: Timestamp,
+    start: Timestamp,
+) -> Result<bool, StoreError> {
+    let (first, end) = rows::revisions_of(&RecordId::value(key.clone()));
+    let mut revisions = view.read.scan(Column::Revisions, &first, &end);
+    while write.timestamp > since {
+        let is_creation = write.lineage.is_some() && write.created_at == write.timestamp.millis();
+        if hub.content.is_none() && is_creation && write.timestamp > start {
             return Ok(true);
         }
+        let Some((row_key, row)) = revisions.next()? else { break };
+        let (_, replaced) = rows::read_revision(row_key, row.to_vec())?;
+        if mirrored::entry(key, Some(&replaced), UnixMillis(0))?.content == hub.content {
+            return Ok(true);
+        }
+        write = replaced.head();
     }
     Ok(false)
 }

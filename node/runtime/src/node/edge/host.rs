@@ -109,7 +109,7 @@ impl MirrorHost {
         let is_hidden = matches!(&copy, Incoming::Pulled(entry) if self.recheck.hides(entry));
         let winning = if let Incoming::Winning(hub, _) = &copy { Some(hub.clone()) } else { None };
         let (entry, expected) = match copy {
-            Incoming::Losing(hub) => return self.list_loss_of_hub(hub).await,
+            Incoming::Losing(hub, since) => return self.list_loss_of_hub(hub, since).await,
             Incoming::Pulled(entry) => (entry, None),
             Incoming::Returned(entry, version) | Incoming::Winning(entry, version) => {
                 (entry, Some(version))
@@ -157,15 +157,17 @@ impl MirrorHost {
         conflicts::record(key.clone(), local, &winner).map(Some)
     }
 
-    async fn list_loss_of_hub(&self, hub: Entry) -> Result<Vec<Write>, Fault> {
+    async fn list_loss_of_hub(&self, hub: Entry, since: Timestamp) -> Result<Vec<Write>, Fault> {
         let key = Key::client(&hub.key).map_err(failed)?;
         let Some(local) = self.newest(&key).await? else { return Ok(Vec::new()) };
         let mut lost = conflicts::as_version(&hub, &local)?;
         // Whatever the hub's clock shows, the loser belongs into the history, and an erasure covers it.
         lost.timestamp = lost.timestamp.min(local.timestamp.before());
         let record = conflicts::record(key.clone(), lost, &local)?;
-        let was_seen = self.view(move |view| conflicts::was_seen(view, &key, &hub)).await?;
-        Ok(if was_seen { Vec::new() } else { vec![record] })
+        let (newest, start) = (local.head(), self.run.after);
+        let was_seen =
+            self.view(move |view| conflicts::was_seen(view, &key, newest, &hub, since, start));
+        Ok(if was_seen.await? { Vec::new() } else { vec![record] })
     }
 
     /// The writes that save the state, the session and the journal.
