@@ -63,11 +63,10 @@ impl Gap {
 }
 
 impl Ticket {
-    /// Whether the `pushed` entry would replace a value that the edge may never have seen, or undo a later delete.
+    /// Whether the `pushed` entry would replace a value or a delete that the edge may never have seen.
     pub fn guards(&self, current: &Entry, pushed: &Entry) -> bool {
         self.gaps.iter().any(|gap| gap.contains(current))
             && current.content != pushed.content
-            && (current.content.is_some() || current.written > pushed.written)
             && !self.listed.contains(&Self::id_of(current))
     }
 
@@ -112,7 +111,7 @@ mod tests {
     use crate::message::Content;
 
     #[test]
-    fn a_delete_from_a_gap_is_guarded_against_older_values_until_it_is_listed() {
+    fn a_delete_from_a_gap_is_guarded_against_older_and_later_values_until_it_is_listed() {
         let mut ticket = Ticket {
             id: PushId { node: NodeId::from_bytes([1; 16]), run: RunId(1), number: 1 },
             after: 0,
@@ -127,7 +126,7 @@ mod tests {
             written: Some(UnixMillis(time)),
             ..Entry::default()
         });
-        assert!(ticket.guards(&delete, &older) && !ticket.guards(&delete, &later));
+        assert!(ticket.guards(&delete, &older) && ticket.guards(&delete, &later));
         ticket.listed.push(Ticket::id_of(&delete));
         assert!(!ticket.guards(&delete, &older));
     }

@@ -158,8 +158,7 @@ impl<H: Host> Mirror<H> {
         for write in writes {
             let (Incoming::Returned(hub, _) | Incoming::Winning(hub, _)) = write else { continue };
             let found = self.host.read(std::slice::from_ref(&hub.key)).await?;
-            if hub.content.is_some() && found.iter().any(|local| local.entry.content != hub.content)
-            {
+            if found.iter().any(|local| local.entry.content != hub.content) {
                 overtaken.push(self.losing(hub));
             }
         }

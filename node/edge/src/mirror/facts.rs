@@ -29,9 +29,9 @@ impl<H: Host> Mirror<H> {
         Facts {
             local: provenance,
             is_revived: self.is_revived(at, hub),
-            is_deleted_later: local.entry.content.is_none()
-                && !local.lacks_lineage
-                && local.entry.written > hub.written,
+            is_deleted: local.entry.content.is_none()
+                && local.version.is_some()
+                && !local.lacks_lineage,
             is_blind: self.is_blind(at, local) && is_at_hub,
             is_replaced_by_fork: forks
                 .iter()

@@ -2,8 +2,8 @@
 //!
 //! The node of the hub that answers may lag behind the one that took those pushes, and the next receipt then replaces
 //! theirs. But they are all dated between this store's last contact before a start and its first one after it. So the hub
-//! keeps a value from such a [`Gap`] until the edge has listed it as a conflict. A gap ends once the hub has all writes of
-//! that time, and the edge has followed them, which normally takes a minute.
+//! keeps a value or a delete from such a [`Gap`] until the edge has listed it as a conflict. A gap ends once the hub has all
+//! writes of that time, and the edge has followed them, which normally takes a minute.
 
 use kvs_types::UnixMillis;
 

@@ -25,8 +25,8 @@ pub(super) struct Facts {
     pub(super) local: Provenance,
     /// The hub has gone back, and has a key again that the edge has had and deleted.
     pub(super) is_revived: bool,
-    /// A client has deleted the key after the hub's write, even if that was before the edge joined again.
-    pub(super) is_deleted_later: bool,
+    /// A client has deleted the key, even if that was before the edge joined. No clock can prove that the hub's write is later.
+    pub(super) is_deleted: bool,
     /// A client wrote the local version while the edge wrongly showed the key as absent.
     pub(super) is_blind: bool,
     /// A push that this store does not remember has replaced the local version.
@@ -76,7 +76,7 @@ pub(super) fn judge(facts: Facts) -> Verdict {
     let push = Verdict::Push { is_conflict: facts.is_hub_unseen };
     let give_way = Verdict::Return {
         is_conflict: facts.local == Provenance::Pending
-            || facts.local == Provenance::Unknown && facts.is_deleted_later,
+            || facts.local == Provenance::Unknown && facts.is_deleted,
     };
     let verdict = match facts {
         Facts { local: Provenance::Unknown, is_revived: true, .. } => push,

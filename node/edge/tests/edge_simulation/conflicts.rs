@@ -3,7 +3,7 @@
 use kvs_edge::message::Content;
 
 use crate::store::Store;
-use crate::world::{Edge, Simulation, World};
+use crate::world::{DAY, Edge, PUSHED, Simulation, World};
 
 pub(crate) fn trial(seed: u64) {
     let mut simulation = Simulation::new(seed);
@@ -30,11 +30,38 @@ pub(crate) fn trial(seed: u64) {
                 }
             }
         }
-        let _lost_with_the_disk = take_missing(&mut world);
+        let _lost_with_the_disk = (take_missing(&mut world), take_undone(&mut world));
         drop(world);
         simulation.boot(at);
     }
     run(&mut simulation, keys);
+    simulation.world().ledger.clear();
+    simulation.repair();
+    check(&mut simulation.world());
+}
+
+/// Two nodes of a new device join one after the other, and each runs the mirror without the state of the other.
+pub(crate) fn first_contact_trial(seed: u64) {
+    let mut simulation = Simulation::new(seed);
+    let keys = 2 + simulation.world().below(5);
+    run(&mut simulation, keys);
+    simulation.mirrors.retain(|(edge, _), _| *edge == 0);
+    let mut world = simulation.world();
+    world.deliver_late();
+    let is_spare = seed.is_multiple_of(2);
+    world.edges[1] = Edge { is_spare, invited: &[], pulled: &[], ..Edge::new(2, PUSHED[1]) };
+    world.edges[1].store.clock_error = [-60, 0, 60][world.below(3)] * DAY.cast_signed();
+    let _lost_with_the_disk = (take_missing(&mut world), take_undone(&mut world));
+    drop(world);
+    for node in [0, 1] {
+        let mut world = simulation.world();
+        let (now, edge) = (world.tick(), &mut world.edges[1]);
+        edge.store.last_stamp = edge.store.stamp(now);
+        (edge.joined, edge.saved) = (edge.store.last_stamp, Default::default());
+        drop(world);
+        simulation.start(1, node);
+        run(&mut simulation, keys);
+    }
     simulation.world().ledger.clear();
     simulation.repair();
     check(&mut simulation.world());
@@ -50,6 +77,20 @@ fn run(simulation: &mut Simulation, keys: usize) {
 
 fn check(world: &mut World) {
     assert_eq!(take_missing(world), [], "these writes were discarded silently");
+    assert_eq!(take_undone(world), [], "these deletes were undone silently");
+}
+
+/// As [`take_missing`], for deletes.
+fn take_undone(world: &mut World) -> Vec<(String, u64)> {
+    let mut hub = world.hub.clone();
+    hub.converge(world.now);
+    let stores = || world.edges.iter().map(|edge| &edge.store).chain([&hub]);
+    world.deletes.retain(|(key, time)| {
+        let mut listed = stores().flat_map(|store| &store.lost_deletes);
+        key.starts_with("shops/") && !listed.any(|(lost, at)| lost == key && at >= time)
+    });
+    let ended = world.deletes.extract_if(.., |it| !stores().any(|store| store.has_tombstone(it)));
+    ended.filter(|(key, _)| hub.nodes[0].entry(key).content.is_some()).collect()
 }
 
 /// Stops tracking the values that are listed as conflicts, and returns those that no store has any more.
@@ -77,5 +118,6 @@ fn an_edge_without_a_second_writer_lists_no_conflict() {
         (0..4).for_each(|_| run(&mut simulation, 5));
         simulation.repair();
         assert_eq!(simulation.world().edges[0].store.conflicts, []);
+        assert_eq!(simulation.world().edges[0].store.lost_deletes, []);
     }
 }

@@ -139,11 +139,11 @@ impl SimulatedHost {
                 return;
             }
             Incoming::Losing(hub, _) => {
-                return world.edges[self.edge].store.conflicts.extend(hub.content);
+                return world.edges[self.edge].store.list_conflict(hub, world.now);
             }
             Incoming::Winning(hub, _) => {
-                let lost = self.local(world, &hub.key).entry.content;
-                world.edges[self.edge].store.conflicts.extend(lost);
+                let lost = self.local(world, &hub.key).entry;
+                world.edges[self.edge].store.list_conflict(lost, world.now);
                 hub
             }
             Incoming::Returned(entry, _) => entry,

@@ -45,6 +45,11 @@ fn every_write_survives_or_is_overwritten_knowingly_or_listed_as_a_conflict() {
 }
 
 #[test]
+fn nodes_of_an_edge_that_join_apart_discard_nothing_silently() {
+    run_seeds(50, &[], conflicts::first_contact_trial);
+}
+
+#[test]
 fn no_edge_has_half_of_a_deployment_without_a_warning() {
     run_seeds(50, &[], deployments::trial);
 }

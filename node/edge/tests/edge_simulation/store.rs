@@ -52,6 +52,8 @@ pub(crate) struct Store {
     pub(crate) last_stamp: u64,
     /// The values that it lists as losers of conflicts.
     pub(crate) conflicts: Vec<Content>,
+    /// The same for deletes, each with its key and a time that is not before it.
+    pub(crate) lost_deletes: Vec<(String, u64)>,
 }
 
 impl Store {
@@ -92,6 +94,18 @@ impl Store {
         true
     }
 
+    pub(crate) fn list_conflict(&mut self, lost: Entry, now: u64) {
+        match lost.content {
+            Some(value) => self.conflicts.push(value),
+            None => self.lost_deletes.push((lost.key, now)),
+        }
+    }
+
+    pub(crate) fn has_tombstone(&self, (key, since): &(String, u64)) -> bool {
+        let mut versions = self.nodes.iter().filter_map(|node| node.versions.get(key));
+        versions.any(|version| version.content.is_none() && version.time >= *since)
+    }
+
     pub(crate) fn replicate(&mut self, from: usize, to: usize) {
         if covers(self.nodes[to].seen, self.nodes[from].seen) {
             return;
@@ -101,13 +115,12 @@ impl Store {
             if let Some(own) = to.versions.get(&key).filter(|_| !key.starts_with('_')) {
                 let [loser, winner] =
                     if own.time < version.time { [own, &version] } else { [&version, own] };
-                self.conflicts.extend(
-                    loser
-                        .content
-                        .iter()
-                        .filter(|_| winner.knew[loser.origin] < loser.time)
-                        .cloned(),
-                );
+                match &loser.content {
+                    _ if winner.knew[loser.origin] >= loser.time => {}
+                    Some(value) => self.conflicts.push(value.clone()),
+                    None if winner.content.is_none() => {}
+                    None => self.lost_deletes.push((key.clone(), loser.time)),
+                }
             }
             if to.versions.get(&key).is_none_or(|own| own.time < version.time) {
                 to.versions.insert(key, version);

@@ -318,6 +318,42 @@ fn a_spare_or_a_snapshot_that_reaches_a_lagging_node_undoes_nothing_after_the_pa
 }
 
 #[test]
+fn a_write_after_a_snapshot_lists_the_delete_that_it_undoes_although_no_receipt_shows_that() {
+    play(|simulation| {
+        let mut world = simulation.world();
+        let (time, node) = (world.tick(), world.hub.nodes[0].clone());
+        world.hub.nodes = vec![node; 2];
+        world.hub.write(0, STOCK, None, time);
+        world.hub.converge(time);
+        world.change(STOCK, true);
+        drop(world);
+        simulation.boot(0);
+        simulation.repair();
+        assert_ne!(simulation.world().edges[0].store.lost_deletes, []);
+    });
+}
+
+#[test]
+fn a_write_that_overtakes_a_returning_delete_lists_it() {
+    play(|simulation| {
+        let mut world = simulation.world();
+        let (time, reads) = (world.tick(), world.reads);
+        world.hub.nodes.truncate(1);
+        world.edges[1].is_offline = true;
+        world.hub.write(0, STOCK, None, time);
+        drop(world);
+        simulation.boot(0);
+        assert!((0..1_000).any(|_| {
+            simulation.advance(10);
+            simulation.world().reads > reads
+        }));
+        simulation.world().change(STOCK, true);
+        simulation.repair();
+        assert_ne!(simulation.world().edges[0].store.lost_deletes, []);
+    });
+}
+
+#[test]
 fn a_full_edge_fetches_no_value_again_and_still_gets_deletes() {
     play(|simulation| {
         simulation.world().is_edge_full = true;

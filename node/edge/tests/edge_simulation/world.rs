@@ -55,6 +55,8 @@ pub(crate) struct World {
     pub(crate) ledger: BTreeMap<String, Option<Content>>,
     /// The values that no client has overwritten or deleted knowingly, each with its key.
     pub(crate) unreplaced: Vec<(String, Content)>,
+    /// The keys and times of the deletes after which no client has found the key absent and written it.
+    pub(crate) deletes: Vec<(String, u64)>,
 }
 
 #[derive(Clone)]
@@ -136,6 +138,11 @@ impl World {
         let seen = store.nodes[node % store.nodes.len()].entry(key).content;
         self.unreplaced.retain(|(_, value)| Some(value) != seen.as_ref());
         self.unreplaced.extend(content.clone().map(|value| (key.to_owned(), value)));
+        match (seen, has_value) {
+            (Some(_), false) => self.deletes.push((key.to_owned(), time)),
+            (None, true) => self.deletes.retain(|(deleted, _)| deleted != key),
+            _ => {}
+        }
         if store.write(node % store.nodes.len(), key, content.clone(), time) {
             self.ledger.insert(key.to_owned(), content);
         }
@@ -151,7 +158,10 @@ impl World {
     /// The nodes of each store converge and purge. The hub does so whatever its edges have.
     pub(crate) fn purge(&mut self) {
         self.hub.converge(self.now);
+        let before = self.hub.clone();
         self.hub.purge(self.now.saturating_sub(DAY));
+        // No store can tell that it undoes a delete of which the hub has no trace.
+        self.deletes.retain(|it| self.hub.has_tombstone(it) || !before.has_tombstone(it));
         for edge in &mut self.edges {
             edge.store.converge(self.now);
             edge.store.purge(edge.saved.0.confirmed_up_to.millis().0.saturating_sub(DAY));
@@ -189,6 +199,7 @@ impl Simulation {
             page: [2, 5, 40][random.random_range(..3_usize)],
             ledger: BTreeMap::new(),
             unreplaced: Vec::new(),
+            deletes: Vec::new(),
             random,
         };
         let mut simulation = Self { world: Rc::new(world.into()), mirrors: BTreeMap::new() };

@@ -382,15 +382,19 @@ async fn an_edge_gets_its_name_back_once_the_device_that_took_it_has_its_own() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_delete_that_a_join_undoes_is_listed_as_a_conflict() {
-    let hub = Hub::start("").await;
-    hub.shop("").await.1.stop().await;
-    let home = hub.site.home(3, "");
-    let store = home.start_ready().await;
-    store.put("state/a", "1").await;
-    store.delete("state/a").await;
-    store.stop().await;
-    let _edge = start_edge(&home.with_settings(&hub.invite(SHOP))).await;
-    assert_eq!(conflicts(&home), ["state/a null 1"]);
+    for error in [0, -120_000] {
+        let hub = Hub::start("").await;
+        hub.shop("").await.1.stop().await;
+        let clock = TestClock::new(hub.site.home(3, ""));
+        clock.set(error);
+        let store = clock.home.start_ready().await;
+        store.put("state/a", "1").await;
+        store.delete("state/a").await;
+        store.stop().await;
+        let home = clock.home.with_settings(&hub.invite(SHOP));
+        let _edge = start_edge(&home).await;
+        assert_eq!(conflicts(&home), ["state/a null 1"], "{error}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
