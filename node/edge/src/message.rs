@@ -260,7 +260,7 @@ pub struct Changes {
     /// Changed keys that did not fit. Only a hub that sends no [`Settlement`] lists them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub keys: Vec<String>,
-    /// Prefixes in which metadata has changed, which may hide or reveal keys.
+    /// Prefixes in which metadata or an owner has changed, which may hide or reveal keys.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub metadata: Vec<String>,
     /// Prefixes that the edge may not follow, each with the reason.

@@ -16,6 +16,9 @@ use super::acl::ListAccess;
 use super::{KeyFilter as _, View, decode, head_of, record_of};
 use crate::store::{Column, StoreError, rows};
 
+/// A change of owner is reported with at most so many writes of its key, however long the history is.
+const CHECKED_REVISIONS: usize = 3;
+
 /// A [`Range`] of valid keys, as rows.
 #[derive(Debug)]
 pub struct RowRange(Vec<u8>, Vec<u8>);
@@ -64,6 +67,28 @@ impl View<'_> {
             }
         }
         Ok(found)
+    }
+
+    /// Whether the caller, who last asked at `since`, may have read a key under an earlier owner than that of `head`.
+    pub fn was_readable(
+        &self,
+        key: &Key,
+        head: &Head,
+        since: Timestamp,
+    ) -> Result<bool, StoreError> {
+        let (start, end) = rows::revisions_of(&RecordId::value(key.clone()));
+        let (mut revisions, mut oldest) =
+            (self.read.scan(Column::Revisions, &start, &end), head.clone());
+        for _ in 0..CHECKED_REVISIONS {
+            let Some((row_key, row)) = revisions.next()? else { break };
+            oldest = rows::read_revision(row_key, row.to_vec())?.1.head();
+            if oldest.owner != head.owner && self.may_read(key, Some(&oldest))? {
+                return Ok(true);
+            }
+        }
+        // A key gets its owner when it is created, and later writes may have pushed all that was before out of the history.
+        let is_first = oldest.lineage.is_some_and(|lineage| lineage.previous.is_none());
+        Ok(!is_first && oldest.timestamp >= since && head.created_at >= since.millis())
     }
 
     /// Visits the values of clients at and below a prefix, whatever the caller may read.

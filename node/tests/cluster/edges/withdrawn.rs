@@ -1,9 +1,13 @@
 //! The hub hides a key that an edge has copied.
 
+use kvs_client::Client;
+use kvs_edge::invitation::Invitation;
+use kvs_edge::message::{Changes, Follow, Request, Response};
 use kvs_edge::status::EdgeStatus;
+use reqwest::Method;
 
 use super::{AUTH, Hub, invite, start_edge, until_status};
-use crate::support::{Process, http, wait};
+use crate::support::{Process, http, json, wait};
 
 const KEY: &str = "catalog/cost";
 const SHOP: &str = "shop --pull catalog";
@@ -107,5 +111,42 @@ async fn a_deleted_key_loses_its_history_if_the_hub_has_hidden_it_while_the_edge
         hub.home.run(["chmod", mode, KEY]);
         edge = start_edge(&home).await;
         assert_eq!(reads(&edge, past).await, expected, "{mode}");
+    }
+}
+
+async fn changes_after(edge: &Client, after: Option<String>) -> Changes {
+    let follow = Follow { prefixes: vec!["catalog".to_owned()], after, ..Follow::default() };
+    let answer = edge.call_route(Method::POST, "api/mirror", &Request::Changes(follow)).await;
+    let Ok(Response::Changes(changes)) = answer else { panic!("{answer:?}") };
+    changes
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_edge_is_told_to_compare_if_a_new_owner_hides_a_key_but_not_for_other_hidden_writes() {
+    let hub = Hub::start("").await;
+    let token = Invitation::parse(&hub.run(&format!("edge invite {SHOP}"))).unwrap().token;
+    hub.run("user update shop --scope read:catalog --scope write:catalog");
+    let edge = Client::new(&hub.process.url(), token.as_deref()).unwrap();
+    for name in ["quiet", "busy"] {
+        edge.put(&format!("catalog/own/{name}"), json("0")).await.unwrap();
+    }
+    hub.run("chmod cdwr-------- catalog/own");
+    hub.put("catalog/own/foreign", "0").await;
+    // With eight writes, the history no longer has the earlier owner.
+    for (name, writes, is_taken) in
+        [("foreign", 8, false), ("new", 2, false), ("quiet", 1, true), ("busy", 8, true)]
+    {
+        let key = format!("catalog/own/{name}");
+        let cursor = changes_after(&edge, None).await.cursor;
+        if is_taken {
+            edge.get(&key).await.unwrap();
+            hub.root.delete(&key).await.unwrap();
+        }
+        for number in 1..=writes {
+            hub.put(&key, &number.to_string()).await;
+        }
+        let changes = changes_after(&edge, Some(cursor)).await;
+        assert_eq!(changes.metadata, is_taken.then_some("catalog").as_slice(), "{name}");
+        assert_eq!(changes.entries, []);
     }
 }

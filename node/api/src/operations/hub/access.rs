@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use kvs_core::access::{AccessDecision, Action};
 use kvs_core::session::Session;
-use kvs_core::{Key, Right, UserId, Version};
+use kvs_core::{Head, Key, Right, Timestamp, UserId, Version};
 use kvs_edge::message::Entry;
 use kvs_edge::receipt::Receipt;
 use kvs_edge::{is_within, overlap, stamp};
@@ -137,6 +137,22 @@ impl<'a> InvitedCaller<'a> {
         let version = version.or(expired.as_ref().filter(|newest| newest.uuid == head.uuid));
         let entry = mirrored::entry(key, version, database.safe_time())?;
         Ok(Some(Entry { written: Some(head.timestamp.millis()), ..entry }))
+    }
+
+    /// Whether a hidden key may have become so by a change of its owner, of which the edge had not heard at `since`.
+    pub(super) async fn has_lost(
+        &self,
+        Logged { key, head, .. }: &Logged,
+        since: Timestamp,
+    ) -> Result<bool, Error> {
+        let (database, caller) = (self.context.database(), &self.context.caller);
+        // A mode only asks whether the reader is the owner, so this mostly spares the read of the history.
+        let owner = Some(self.user).filter(|user| head.owner != Some(*user));
+        if !database.may_read(caller, key, Some(Head { owner, ..head.clone() })).await? {
+            return Ok(false);
+        }
+        let (key, head) = (key.clone(), head.clone());
+        Ok(database.view(caller, move |view| view.was_readable(&key, &head, since)).await?)
     }
 
     /// Reads a key. The answer counts only if [`Self::check`] passes afterwards.

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use kvs_core::{Command, Condition, ContentType, Key, Version};
+use kvs_core::{Command, Condition, ContentType, Key, Timestamp, Version};
 use kvs_edge::digest::{Digest, ScanLimit};
 use kvs_edge::is_within;
 use kvs_edge::message::{Changes, Differences, Entry, MAX_KEYS, Outcome, Push, Range, Response};
@@ -132,12 +132,13 @@ async fn prepare(
     write::prepare(edge.context, &intent.with_purpose(Purpose::Push(edge.user))).await.map(Some)
 }
 
-/// What the edge may know of the `logged` changes, each with its value at the time of the read. The caller adds the position
-/// in the log.
+/// What the edge may know of the `logged` changes, each with its value at the time of the read. The read before was at
+/// `since`. The caller adds the position in the log.
 pub(crate) async fn changes(
     edge: &InvitedCaller<'_>,
     prefixes: &[String],
     logged: &[(&Logged, Option<&Version>)],
+    since: Timestamp,
 ) -> Result<Changes, Error> {
     let cut_off = edge.context.node.cut_off_for();
     let mut changes = Changes { is_cut_off: cut_off.is_some(), ..Changes::default() };
@@ -157,6 +158,10 @@ pub(crate) async fn changes(
                 Operation::Metadata => changes.metadata.push(prefix.clone()),
                 _ if !listed.insert(&change.key) => {}
                 _ => match edge.entry_after(change, version).await? {
+                    // The edge finds the key by a comparison, and so learns no name that it did not have.
+                    None if edge.has_lost(change, since).await? => {
+                        changes.metadata.push(prefix.clone());
+                    }
                     None => {}
                     Some(entry) if edge.pushes(&entry.key) => {
                         changes.echoes.push((entry.key.clone(), entry.hash()));

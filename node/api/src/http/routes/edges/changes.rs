@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kvs_client::JSON_CONTENT_TYPE;
-use kvs_core::{Key, Prefix};
+use kvs_core::{Key, Prefix, Timestamp};
 use kvs_edge::invitation::MAX_PREFIXES;
 use kvs_edge::message::{Changes, Follow, MAX_KEYS, Response, Settlement, WAIT_SECONDS};
 use kvs_storage::records::Cursor as _;
@@ -52,10 +52,11 @@ pub(super) async fn answer(mut call: Call, mut follow: Follow) -> HandlerResult 
             // The shared reader may not have reached these deployments yet.
             watcher.leave_shared();
         }
+        let since = watcher.cursor().position.expired;
         let batch = watcher.read(BOUNDS).await?.ok_or(Problem::CursorUnknown)?;
         let edge = InvitedCaller::new(&mut call.context)?;
         // It takes the batch, which thousands of waiting requests would otherwise keep.
-        let (mut changes, room) = Box::pin(describe(&edge, &follow, batch)).await?;
+        let (mut changes, room) = Box::pin(describe(&edge, &follow, batch, since)).await?;
         let is_whole = changes.settlement == Some(Settlement::Whole);
         changes.announcement = announcement.filter(|_| is_whole);
         // Edges of release 0.2 have no stamp, and learn of other groups only in this way.
@@ -120,6 +121,7 @@ async fn describe(
     edge: &InvitedCaller<'_>,
     follow: &Follow,
     mut batch: Batch,
+    since: Timestamp,
 ) -> Result<(Changes, Room), Error> {
     shorten(&mut batch);
     let room = batch.room_for_copy(edge.context).await?;
@@ -134,7 +136,7 @@ async fn describe(
         more: batch.more,
         is_reassigned: follow.stamp.is_some_and(|stamp| stamp != edge.stamp()),
         settlement: Some(settlement),
-        ..mirror::changes(edge, &follow.prefixes, &logged).await?
+        ..mirror::changes(edge, &follow.prefixes, &logged, since).await?
     };
     Ok((changes, room))
 }
