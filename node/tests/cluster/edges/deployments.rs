@@ -194,6 +194,17 @@ async fn edges_confirm_even_what_changes_none_of_their_keys_and_silence_confirms
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_edge_has_to_confirm_only_while_its_user_is_enabled() {
+    let hub = Hub::start("").await;
+    hub.invite(SHOP);
+    deploy(&hub.root, "d-1", vec![put("a", "1")]).await;
+    for (command, listed) in [("disable", 0), ("enable", 1)] {
+        hub.run(&format!("user {command} shop"));
+        assert_eq!(hub.root.delivery(PREFIX, None, false).await.unwrap().edges.len(), listed);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn each_machine_confirms_for_itself_and_an_emptied_one_has_confirmed_nothing() {
     let hub = Hub::start("").await;
     let invitation = hub.invite("cache --pull catalog --shared");

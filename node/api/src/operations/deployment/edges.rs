@@ -21,7 +21,9 @@ pub(super) fn deliveries(
     let ages: BTreeMap<&str, usize> = list.iter().map(|it| it.entry.id.as_str()).zip(0..).collect();
     let (members, mut edges) = (node.present_members(), Vec::new());
     node.visit_edges(|edge| {
-        if !edge.terms.grant.pull.iter().any(|pulled| overlap(pulled, prefix.as_str())) {
+        let pulls = edge.terms.grant.pull.iter().any(|pulled| overlap(pulled, prefix.as_str()));
+        // A disabled edge is locked out on purpose, so nobody should wait for it.
+        if !pulls || edge.user.disabled {
             return;
         }
         // An edge that has changed nodes is in the receipts of both.
@@ -52,9 +54,6 @@ fn is_unverified(edge: &ListedEdge<'_>, prefix: &str) -> bool {
 
 /// It never quotes the edge's error, which can name keys, and needs `admin:cluster:read`.
 fn reason(edge: &ListedEdge<'_>, prefix: &str, has_confirmed: bool) -> Option<&'static str> {
-    if edge.user.disabled {
-        return Some("its user is disabled");
-    }
     let Some(report) = edge.last.map(|last| &last.report) else {
         return Some("it has never connected");
     };
