@@ -1,5 +1,6 @@
 //! Wrong clocks at an edge or its hub.
 
+use kvs_edge::status::Edge;
 use kvs_system::time::{Clock as _, SystemClock};
 
 use super::{Hub, administrator, start_edge, until_error, until_mirrored, until_value};
@@ -79,6 +80,23 @@ async fn a_clock_that_is_ahead_ends_no_lease_at_the_other_store() {
         until_clock_problems(&edge.client(), &[]).await;
         edge.stop().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_hub_dates_contacts_from_before_and_after_its_clock_was_ahead() {
+    let hub = Hub::start("").await;
+    let began = SystemClock.now().0;
+    hub.shop("").await.1.kill();
+    hub.clock.set(2 * HOUR);
+    hub.put("catalog/a", "2").await;
+    hub.clock.set(0);
+    until_clock_problems(&hub.root, &["timestamps-ahead"]).await;
+    let _later = start_edge(&hub.site.home(3, &hub.invite("till --pull catalog"))).await;
+    hub.until_listed(|edge| edge.name == "till" && edge.current_at.is_some()).await;
+    let edges: Vec<Edge> = hub.root.list_route("api/edges").await.unwrap();
+    let period = began - 5_000..SystemClock.now().0 + 5_000;
+    let mut dates = edges.iter().flat_map(|edge| [edge.last_contact, edge.current_at]).flatten();
+    assert!(dates.all(|date| period.contains(&date)), "{period:?}: {edges:?}");
 }
 
 #[test]

@@ -77,6 +77,16 @@ impl Received {
         self.expires.is_none() || self.arrival.silence(uptime) < SHARED_REPORT_LIFETIME
     }
 
+    /// The date of a timestamp of this report. One that is later than the report's arrival was ahead of the time, so only
+    /// its age counts.
+    pub fn time_of(&self, timestamp: UnixMillis, now: Now) -> UnixMillis {
+        let dated = timestamp.after(now.doubted_step());
+        if dated <= self.arrival.time(now) {
+            return dated;
+        }
+        now.time.before(self.arrival.silence(now.uptime) + self.at.since(timestamp))
+    }
+
     /// What stands for the store of this report in the receipts of deployments.
     pub fn tag(&self, user: UserId, terms: &Terms) -> Option<EdgeTag> {
         let (Report { machine, contact, .. }, grant) = (&self.report, &terms.grant);

@@ -22,6 +22,10 @@ impl Arrival {
         Self { uptime: now.uptime, earlier_silence: age.unwrap_or_default() }
     }
 
+    pub(super) fn time(self, now: Now) -> UnixMillis {
+        now.time.before(now.uptime.saturating_sub(self.uptime))
+    }
+
     pub fn silence(self, uptime: Duration) -> Duration {
         self.earlier_silence + uptime.saturating_sub(self.uptime)
     }

@@ -2,7 +2,7 @@
 
 use kvs_core::account::User;
 use kvs_core::timekeeper::Now;
-use kvs_core::{Key, Prefix, Timestamp, UnixMillis};
+use kvs_core::{Key, Prefix, UnixMillis};
 use kvs_edge::delivery::EdgeTag;
 use kvs_edge::invitation::Grant;
 use kvs_edge::message::Profile;
@@ -147,7 +147,7 @@ fn describe(edge: &ListedEdge<'_>) -> Edge {
              stop it if it was replaced, or join one of the two under a name of its own"
         )
     }));
-    let (grant, time) = (&terms.grant, |at| now.time_of(Timestamp::at(at)).0);
+    let grant = &terms.grant;
     let profile = last.and_then(|last| last.report.profile.as_ref());
     let is_outdated =
         profile.map_or(terms.revision > terms.invited, |profile| !terms.are_followed_by(profile));
@@ -168,13 +168,13 @@ fn describe(edge: &ListedEdge<'_>) -> Edge {
         state: state.to_owned(),
         pull: grant.pull.clone(),
         push: grant.push.clone(),
-        last_contact: last.map(|last| time(last.at)),
+        last_contact: last.map(|last| last.time_of(last.at, now).0),
         pending_writes: report.pending_writes,
         error: report.error.or(second_store),
         events: report.events,
         version: version.or_else(|| profile?.version.clone()),
         mirrored: profile.map(mirrored),
-        current_at: last.and_then(|last| last.current_at).map(time),
+        current_at: last.and_then(|last| Some(last.time_of(last.current_at?, now).0)),
         hub: profile.map(|profile| profile.hub.clone()).unwrap_or_default(),
         is_outdated,
     }
