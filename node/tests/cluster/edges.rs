@@ -258,6 +258,29 @@ async fn mirroring_goes_on_while_nodes_of_both_stores_fail_in_turn() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_invitation_names_the_members_whose_addresses_it_lacks() {
+    let site = Site::new();
+    let homes = site.cluster::<2>(AUTH);
+    let [kept, lost] = homes.each_ref().map(Home::start);
+    crate::support::all_ready(&[&kept, &lost]).await;
+    kept.wait_for_members(2).await;
+    let name = administrator(&homes[1]).cluster().await.unwrap().name;
+    let names_it = |options: &str| {
+        let output = homes[0].attempt(format!("edge invite {SHOP}{options}").split(' '));
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stderr).unwrap().contains(&format!("member {name}"))
+    };
+    assert!(!names_it(""));
+    lost.kill();
+    kept.stop().await;
+    let kept = homes[0].start();
+    kept.wait_until_ready().await;
+    assert!(names_it(""));
+    assert!(!names_it(&format!(" --hub {}", kept.url())));
+    assert!(!names_it(""), "the edge keeps the address that it was given");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_offline_edge_announces_the_expiry_of_its_token() {
     let hub = Hub::start("").await;
     let clock = TestClock::new(hub.site.home(2, &hub.invite(SHOP)));

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 use kvs_cli::remote::Remote;
-use kvs_cli::{CommandResult, Failure};
-use kvs_client::Client;
+use kvs_cli::{CommandResult, Failure, output};
+use kvs_client::{Client, Member};
 use kvs_edge::fleet::{InvitedEdge, Issued, NewEdge, Route};
 use kvs_edge::invitation::{Grant, Invitation};
 use kvs_system::config::Environment;
@@ -69,9 +69,9 @@ impl Invite {
         let mut invitation = self.draft(environment)?;
         let client = self.remote.client(environment).await?;
         let members =
-            if invitation.hub.is_empty() { member_addresses(&client).await? } else { Vec::new() };
+            if invitation.hub.is_empty() { client.members().await?.members } else { Vec::new() };
         let is_unspecified =
-            |at: &String| at.parse::<SocketAddr>().is_ok_and(|at| at.ip().is_unspecified());
+            |at: &Member| at.address.parse::<SocketAddr>().is_ok_and(|at| at.ip().is_unspecified());
         let lacks_address =
             || Failure::usage("give the address at which the edge reaches this store, with --hub");
         // Without prefixes, nothing changes for the edge, and the hub may have its addresses.
@@ -81,9 +81,12 @@ impl Invite {
         let InvitedEdge { token, tls, issued } = client
             .call_route(Method::PUT, &path("edges", &self.name), &self.request(&invitation))
             .await?;
-        let (scheme, members) =
+        let (scheme, usable) =
             (if tls { "https" } else { "http" }, members.iter().filter(|at| !is_unspecified(at)));
-        invitation.hub.extend(members.map(|address| format!("{scheme}://{address}")));
+        invitation.hub.extend(usable.map(|at| format!("{scheme}://{}", at.address)));
+        if !members.is_empty() && issued.as_ref().is_none_or(|it| it.route.hub.is_empty()) {
+            warn_of_missing_members(&client, &members).await;
+        }
         invitation.token = self.edge_token_file.is_none().then_some(token);
         if let Some(Issued { secret, revision, grant, filled, route }) = issued {
             let secret = self.edge_token_file.is_none().then_some(secret);
@@ -128,6 +131,18 @@ impl Invite {
     }
 }
 
-async fn member_addresses(client: &Client) -> Result<Vec<String>, Failure> {
-    Ok(client.members().await?.members.into_iter().map(|member| member.address).collect())
+/// No record has the address of a member, so a node knows only those of the members that it has met since its start.
+async fn warn_of_missing_members(client: &Client, known: &[Member]) {
+    // A single node has no such status.
+    let Ok(status) = client.full().cluster().await else { return };
+    for peer in &status.peers {
+        let is_local_member = peer.standing.as_deref() == Some("joined") && !peer.remote;
+        if is_local_member && known.iter().all(|member| member.id != peer.id) {
+            output::notice(format_args!(
+                "the invitation lacks the address of the member {}, which is down, so the edge cannot fail over to it; \
+                 invite again once it is back, or give all addresses with --hub",
+                status.called(peer.id)
+            ));
+        }
+    }
 }
