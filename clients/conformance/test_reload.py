@@ -44,6 +44,39 @@ def test_a_reload_at_a_node_that_lacks_writes_takes_none_back(connect, tmp_path)
         assert client.values() == expected | {"secret/a": 1}
 
 
+@pytest.mark.parametrize("case", ["running", "restarted", "cut off"])
+def test_a_copy_follows_permissions_at_a_node_that_lacks_writes(connect, proxy, tmp_path, case):
+    def set_mode(name, mode):
+        eventually(lambda: second.serves("PUT", f"/kv/shop/{name}/_metadata", mode))
+
+    with Cluster(tmp_path, 3, serve_while_syncing=True) as cluster:
+        first, second, third = cluster.nodes
+        cluster.put_together("shop", deleted=1, hidden=1, revealed=1)
+        cluster.write("PUT", "/kv/shop/revealed/_metadata", PRIVATE)
+        second.kill()
+        third.kill()
+        assert first.serves("PUT", "/kv/shop/added", "1")
+        assert first.request("DELETE", "/kv/shop/deleted")[0] == 204
+        proxy.node, file = first, str(tmp_path / "cache")
+        client = connect(proxy, token=cluster.token)
+        client.live("shop", cache=file)
+        if case == "restarted":
+            client.close()
+        first.kill()
+        second.start()
+        third.start()
+        proxy.node, proxy.headers = second, {"kvs-cut-off": "9"} if case == "cut off" else {}
+        if case == "restarted":
+            client = connect(proxy, token=cluster.token)
+            client.live("shop", cache=file)
+        eventually(lambda: second.serves("PUT", "/kv/shop/later", "1"))
+        eventually(client.values, {"added": 1, "hidden": 1, "later": 1})
+        for hidden, revealed in [("hidden", "revealed"), ("revealed", "hidden")]:
+            set_mode(hidden, PRIVATE)
+            set_mode(revealed, PUBLIC)
+            eventually(client.values, {"added": 1, revealed: 1, "later": 1})
+
+
 def scopes_of(cluster, user, scopes):
     cluster.write("PATCH", f"/api/users/{user}", json.dumps({"scopes": scopes}))
 

@@ -2,6 +2,7 @@ package kvs
 
 import (
 	"encoding/json"
+	"math"
 	"time"
 )
 
@@ -40,6 +41,7 @@ type signal struct {
 	// A caught-up has this only if it is false.
 	Whole   *bool
 	Behind  bool
+	Lacks   *span
 	Seconds uint32
 	// The time of the node in Unix milliseconds, or 0.
 	Now int64
@@ -52,7 +54,11 @@ func (s *stream) decodeSignal(op Op, data signal) Change {
 	isWhole := data.Whole == nil || *data.Whole
 	switch op {
 	case OpCaughtUp:
-		s.needsSession, s.isSettled, s.load.isBehind, s.isUnproven = false, isWhole, data.Behind, !isWhole
+		s.needsSession, s.isSettled, s.load.lacks, s.isUnproven = false, isWhole, data.Lacks, !isWhole
+		// A node of 0.3 does not tell which writes it lacks.
+		if data.Behind && data.Lacks == nil {
+			s.load.lacks = &span{0, math.MaxInt64}
+		}
 	case opSettled:
 		if s.isSettled = isWhole; !isWhole {
 			op = opLagging

@@ -26,9 +26,10 @@ type follower struct {
 	// After a reset, the listed entries may be older than those of the replica, and replace them only at once.
 	isReset, isCaughtUp bool
 	reloadAt, tidiedAt  time.Time
-	// Whether changes apply on top of the cache file, since each listing so far has lacked writes of the copy.
-	isResumed bool
-	// The orders of those changes, which are set aside during a reload.
+	// The names that have occurred since a listing was first discarded, or nil. Those without an entry may have been deleted
+	// by writes that the node lacks, whereas others that a later listing has were revealed.
+	known map[string]bool
+	// The orders of the changes on top of the cache file, which are set aside during a reload.
 	resumedOrders orders
 	// Whether the rights of the caller have changed since the last reload began.
 	hasNewRights bool
@@ -146,6 +147,8 @@ func (f *follower) collect(change Change) {
 	}
 	if f.listed != nil {
 		f.listed[name] = true
+	} else if f.isResumed() {
+		f.known[name] = true
 	}
 	if change.Op == OpPut {
 		f.pending[name] = change.Entry

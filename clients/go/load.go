@@ -2,13 +2,14 @@ package kvs
 
 import (
 	"encoding/json"
+	"maps"
 	"time"
 )
 
 const (
 	// A change of permissions causes no events for the keys that it reveals or hides.
 	reloadInterval = 10 * time.Minute
-	// A node that lacks writes of the copy cannot tell which keys are hidden.
+	// A node that lacks writes of the copy cannot tell whether their keys are hidden.
 	reloadIntervalIfBehind = time.Minute
 	// How long a node that was cut off at the start may take to get what the cache file has.
 	catchUpTime = 20 * time.Second
@@ -21,8 +22,15 @@ type load struct {
 	resets   int
 	// Whether purged tombstones were the cause of the last reset.
 	isPurged bool
-	// Whether the node lacked writes of the copy at the end of the listing.
-	isBehind bool
+	// The writes of the copy that the node lacked at the end of the listing, or nil.
+	lacks *span
+}
+
+// span has the first and the last time of some writes, in Unix milliseconds.
+type span [2]int64
+
+func (s *span) has(entry Entry) bool {
+	return s != nil && entry.Key != "" && s[0] <= entry.Timestamp && entry.Timestamp <= s[1]
 }
 
 func (l *load) noteReset(data []byte) {
@@ -37,38 +45,50 @@ func (l load) knowsCursor() bool { return l.isReload && l.resets == 0 }
 // isContinuous reports whether the store has every write that the copy has, so that the keys that it does not list were deleted.
 func (f *follower) isContinuous() bool {
 	l := f.stream.load
-	return f.status.cursor != "" && !l.isBehind && (l.knowsCursor() || l.resets == 1 && l.isPurged)
+	return f.status.cursor != "" && l.lacks == nil && (l.knowsCursor() || l.resets == 1 && l.isPurged)
 }
 
+// needsReload heeds a node that is cut off too, unless that is of 0.2 and would take writes back.
 func (f *follower) needsReload(change Change) bool {
 	return (change.Op == opSettled || change.Op == opLagging) &&
-		f.listed == nil && f.stream.cutOffAt.IsZero() && time.Now().After(f.reloadAt)
+		f.listed == nil && (f.stream.settles || f.stream.cutOffAt.IsZero()) && time.Now().After(f.reloadAt)
 }
 
 func (f *follower) reload() {
 	f.listed, f.isCaughtUp, f.hasNewRights = map[string]bool{}, false, false
 	f.stream.reloadFrom, f.stream.cursor = f.stream.cursor, FromStart
 	// Without the orders of deleted keys, the copy cannot merge a listing into its entries.
-	if f.isResumed {
+	if f.isResumed() {
 		f.isReset, f.resumedOrders, f.stream.orders = true, f.stream.orders, orders{}
 	}
 }
 
+// isResumed reports whether changes apply on top of the cache file, since each listing so far has lacked writes of the copy.
+func (f *follower) isResumed() bool { return f.known != nil }
+
 // mustResume reports whether a listing has ended that would take writes of the copy back.
 func (f *follower) mustResume(change Change) bool {
-	return change.Op == OpCaughtUp && f.isReset && f.stream.load.knowsCursor() && f.stream.load.isBehind
+	return change.Op == OpCaughtUp && f.isReset && f.stream.load.knowsCursor() && f.stream.load.lacks != nil
 }
 
-// resume discards the listing, and continues from the position of the copy instead.
+// resume keeps only what the listing shows about permissions, and continues from the position of the copy.
 func (f *follower) resume() {
-	f.pending, f.isResumed = map[string]Entry{}, true
+	if !f.isResumed() {
+		f.known = maps.Clone(f.listed)
+		for name := range f.replica.entries {
+			f.known[name] = true
+		}
+	}
+	maps.DeleteFunc(f.pending, func(name string, _ Entry) bool { return f.known[name] })
+	maps.Copy(f.known, f.listed)
+	f.removeUnlisted(f.stream.load.lacks)
 	f.stream.cursor, f.stream.orders = f.stream.reloadFrom, f.resumedOrders
 	f.endLoad(reloadIntervalIfBehind)
 }
 
 // isOutdated reports whether a change is older than an entry whose order is unknown, since it is from the cache file.
 func (f *follower) isOutdated(name string, change Change) bool {
-	return f.isResumed && !f.isReset && change.Timestamp < f.replica.entries[name].Timestamp
+	return f.isResumed() && !f.isReset && change.Timestamp < f.replica.entries[name].Timestamp
 }
 
 // noteEmptiness precedes the publication of the pending changes.
@@ -127,12 +147,13 @@ func (f *follower) coversCache() bool {
 
 func (f *follower) finishListing() {
 	interval := reloadInterval
-	if f.stream.load.isBehind && !f.isReset {
+	if lacks := f.stream.load.lacks; lacks != nil && !f.isReset {
+		f.removeUnlisted(lacks)
 		interval = reloadIntervalIfBehind
 	} else {
-		f.removeUnlisted()
+		f.removeUnlisted(nil)
 	}
-	f.isResumed, f.resumedOrders, f.status.currentAt = false, orders{}, time.Now()
+	f.known, f.resumedOrders, f.status.currentAt = nil, orders{}, time.Now()
 	f.endLoad(interval)
 }
 
@@ -146,13 +167,14 @@ func (f *follower) endLoad(interval time.Duration) {
 	f.stream.isStrict, f.stream.load = true, load{}
 }
 
-// removeUnlisted forgets the order of the keys too, so that a later reload can reveal them again.
-func (f *follower) removeUnlisted() {
+// removeUnlisted spares the writes that the node lacks. It forgets the other keys, so that a later reload can reveal them again.
+func (f *follower) removeUnlisted(lacks *span) {
 	for _, entries := range []map[string]Entry{f.pending, f.replica.entries} {
 		for name, entry := range entries {
-			if !f.listed[name] && entry.Key != "" {
+			if !f.listed[name] && entry.Key != "" && !lacks.has(entry) && !lacks.has(f.pending[name]) {
 				f.pending[name] = Entry{}
 				f.stream.orders.forget(entry.Key)
+				delete(f.known, name)
 			}
 		}
 	}

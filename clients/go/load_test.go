@@ -66,3 +66,25 @@ func TestChangesApplyOnTopOfTheFileUntilANodeHasAllItsWrites(t *testing.T) {
 		t.Fatal("the next reload is at ", s.reloadAt)
 	}
 }
+
+var lacks4To5 = event{name: "caught-up", data: []byte(`{"behind":true,"lacks":[4,5]}`)}
+
+func TestAReloadHidesAllButTheWritesThatItsNodeMayLack(t *testing.T) {
+	s := newScript(t, put("a", 3), put("b", 4), put("c", 5), put("d", 6), caughtUp, put("e", 5), put("f", 6))
+	s.reload()
+	s.expect("[b:4 c:5 e:5]", lacks4To5)
+	s.reload()
+	s.expect("[a:3 b:4 c:5 e:5]", put("a", 3), lacks4To5)
+}
+
+func TestPermissionsApplyOnTopOfTheFileButNoDeletedKeyReturns(t *testing.T) {
+	s := newRestart(t, "settle, reload")
+	s.feed(put("deleted", 1), lacks4To5)
+	s.expect("[a:5]", changeOf(OpDelete, "later", 7), settled)
+	for _, name := range []string{"b", "c", "b"} {
+		s.reload()
+		s.connect("settle, reload")
+		s.feed(put("deleted", 1), put("later", 6), put(name, 1), lacks4To5)
+		s.expect("[a:5 "+name+":1]", settled)
+	}
+}

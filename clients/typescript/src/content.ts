@@ -1,6 +1,6 @@
 import type { Snapshot } from "./cache.js";
 import { Load } from "./load.js";
-import type { Update } from "./stream.js";
+import type { Span, Update } from "./stream.js";
 import type { Entry } from "./values.js";
 
 /** A change of permissions causes no events for the keys that it reveals or hides. */
@@ -39,6 +39,11 @@ export class Content {
   #loading: Load | undefined;
   /** The timestamps of the entries when a load was last discarded. They stand in for the orders, which a cache lacks. */
   #floors: Map<string, number> | undefined;
+  /**
+   * The names that have occurred since a load was first discarded. Those without an entry may have been deleted by
+   * writes that the node lacks, whereas others that a later load has were revealed.
+   */
+  #known: Set<string> | undefined;
   /** Whether a load was discarded, and the changes after the position have not settled yet. */
   #isResuming = false;
   #isCacheInvalid = false;
@@ -61,7 +66,7 @@ export class Content {
   ) {}
 
   get isReloadDue(): boolean {
-    return this.#isCaughtUp && performance.now() > this.#reloadAt;
+    return this.#isCaughtUp && !this.#loading && performance.now() > this.#reloadAt;
   }
 
   get isResuming(): boolean {
@@ -108,8 +113,8 @@ export class Content {
         break;
       case "caught-up":
         this.isLagging = update.isWhole === false;
-        if (update.isBehind && this.#loading?.isResumable) return this.#discardLoad();
-        return this.#endListing(update.isBehind === true, update.position, cutOffAt);
+        if (update.lacks && this.#loading?.isResumable) return this.#discardLoad(this.#loading, update.lacks);
+        return this.#endListing(update.lacks, update.position, cutOffAt);
       case "settled":
         this.isLagging = !update.isWhole;
         return this.#isResuming
@@ -161,6 +166,7 @@ export class Content {
 
   #collect(name: string, entry: Entry | undefined, timestamp = Infinity): void {
     if (this.#loading || timestamp >= (this.#floors?.get(name) ?? 0)) this.#pending.set(name, entry);
+    if (!this.#loading) this.#known?.add(name);
   }
 
   #newLoad(isAccepted: boolean): Load {
@@ -174,28 +180,41 @@ export class Content {
     [this.#isCaughtUp, this.#isResuming, this.#reloadAt] = [false, false, Infinity];
   }
 
-  /** The node lacks writes that the entries have, so only its changes after the position can be used. */
-  #discardLoad(): undefined {
-    this.#pending.clear();
+  /** Keeps only what it shows about permissions, since its values could take writes of the cache back. */
+  #discardLoad({ entries: listed }: Load, lacks: Span): undefined {
+    this.#applyPending(listed);
+    this.#known ??= new Set([...listed.keys(), ...this.entries.keys()]);
+    for (const [name, entry] of listed) if (!this.#known.has(name)) this.#pending.set(name, entry);
+    for (const name of listed.keys()) this.#known.add(name);
+    for (const key of this.#hideAllBut(listed, lacks)) this.#known.delete(this.#name(key));
     this.#floors = new Map(Array.from(this.entries, ([name, { timestamp }]) => [name, timestamp]));
     [this.#loading, this.#isResuming] = [undefined, true];
+  }
+
+  /** Removes the entries that a node omits although it has their writes. Returns their keys. */
+  #hideAllBut(listed: { has(name: string): boolean }, [first, last]: Span = [Infinity, 0]): string[] {
+    const keys: string[] = [];
+    for (const [name, entry] of new Map([...this.entries, ...this.#pending])) {
+      if (!entry || listed.has(name) || (first <= entry.timestamp && entry.timestamp <= last)) continue;
+      this.#pending.set(name, undefined);
+      keys.push(entry.key);
+    }
+    return keys;
   }
 
   /** Until here, metadata causes no reload, which could be discarded and bring the same metadata again. */
   #endResuming(position: string | undefined, cutOffAt: number | undefined): Publication | undefined {
     [this.#isResuming, this.#saved, this.isLoaded] = [false, undefined, true];
-    return this.#endListing(true, position, cutOffAt);
+    return this.#endListing([0, Infinity], position, cutOffAt);
   }
 
-  #endListing(isBehind: boolean, position: string | undefined, cutOffAt: number | undefined): Publication | undefined {
-    if (isBehind && this.#loading) this.#loading.isContinuous = false;
-    const listed = this.#listed;
-    const unlisted = listed && !isBehind ? [...this.entries].filter(([name]) => !listed.has(name)) : [];
-    for (const [name] of unlisted) this.#pending.set(name, undefined);
+  #endListing(lacks: Span | undefined, position: string | undefined, cutOffAt?: number): Publication | undefined {
+    if (lacks && this.#loading) this.#loading.isContinuous = false;
+    const hidden = this.#listed ? this.#hideAllBut(this.#listed, lacks) : [];
     [this.#listed, this.#isCaughtUp] = [undefined, true];
-    this.#reloadWithin(isBehind ? RELOAD_RETRY : RELOAD_INTERVAL);
+    this.#reloadWithin(lacks ? RELOAD_RETRY : RELOAD_INTERVAL);
     const publication = this.#publish(position, cutOffAt);
-    return publication && { names: publication.names, hidden: unlisted.map(([, { key }]) => key), endsLoad: true };
+    return publication && { names: publication.names, hidden, endsLoad: true };
   }
 
   #publish(position: string | undefined, cutOffAt: number | undefined): Publication | undefined {
@@ -230,7 +249,7 @@ export class Content {
     // A prefix beyond the caller's scopes looks empty. The node refuses it at a reload, which is strict.
     if (!this.isLoaded && !after.size) this.#reloadWithin(RELOAD_SOON);
     [this.entries, this.#loading, this.#saved, this.isLoaded] = [after, undefined, undefined, true];
-    [this.#floors, this.#isHeld] = [undefined, false];
+    [this.#floors, this.#known, this.#isHeld] = [undefined, undefined, false];
     const names = new Set([...before.keys(), ...after.keys()]);
     return [...names].filter((name) => before.get(name)?.uuid !== after.get(name)?.uuid);
   }

@@ -33,8 +33,10 @@ async function followUntilRepositioned(stream: Stream, follower: Follower): Prom
     const wasResuming = content.isResuming;
     stream.forget(follower.receive(update, stream.cutOffAt, stream.staleAt));
     if (content.isResuming && !wasResuming && content.position) return stream.rewind(content.position);
-    // Permissions can also change at an edge that is offline.
-    const isOnlyStale = follower.error instanceof Lapse && follower.error.kind === "stale";
-    if ((!follower.error || isOnlyStale) && content.isReloadDue) return stream.reload();
+    // Permissions can also change at an offline edge, or a node that is cut off. One of 0.2 gives no position, and
+    // would take writes back.
+    const kind = follower.error instanceof Lapse && follower.error.kind;
+    const isServed = !follower.error || kind === "stale" || (kind === "cut-off" && content.position);
+    if (isServed && content.isReloadDue) return stream.reload();
   }
 }

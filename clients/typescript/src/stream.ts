@@ -25,12 +25,16 @@ export type Update =
   | { op: "heartbeat"; position?: string }
   | { op: "metadata" | "rights" | "other" };
 
+/** The first and the last time of some writes, in Unix milliseconds. */
+export type Span = [number, number];
+
 /** What only a copy learns about a change. */
 interface Details {
   timestamp?: number;
   /** Why the node has sent a reset. Nodes before 0.4 omit it. */
   cause?: string;
-  isBehind?: boolean;
+  /** The writes from before a reload that the node lacks. */
+  lacks?: Span;
   isWhole?: boolean;
   now?: number;
   /** The stream's cursor, if the node marks the ends of writes. */
@@ -202,8 +206,10 @@ export class Stream {
         return this.#copy ? { op, cursor, cause: parse<Details>(data || "{}").cause } : { op, cursor };
       case "caught-up": {
         this.#needsSession = false;
-        const { behind, whole, now } = parse<{ behind?: boolean; whole?: boolean; now?: number }>(data || "{}");
-        return this.#copy ? { op, cursor, isBehind: behind, isWhole: whole, now, position } : { op, cursor };
+        const { behind, whole, now, ...rest } = parse<Details & { behind?: boolean; whole?: boolean }>(data || "{}");
+        // A node of 0.3 does not tell which writes it lacks.
+        const lacks: Span | undefined = behind ? (rest.lacks ?? [0, Infinity]) : undefined;
+        return this.#copy ? { op, cursor, lacks, isWhole: whole, now, position } : { op, cursor };
       }
       case "settled": {
         const { whole, now } = parse<{ whole: boolean; now?: number }>(data);

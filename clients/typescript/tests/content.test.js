@@ -66,7 +66,7 @@ test("a node that is cut off deletes saved keys only if it has all that the cach
     [false, reload, reset(), CAUGHT_UP],
     [false, reload, put("shop/a", 4), CAUGHT_UP],
     [false, restart, reset("lost"), reset("purged"), CAUGHT_UP],
-    [false, restart, reset("purged"), { ...CAUGHT_UP, isBehind: true }],
+    [false, restart, reset("purged"), { ...CAUGHT_UP, lacks: [0, Infinity] }],
   ]) {
     assert.equal(positioned(...updates).isLoaded, isShown, JSON.stringify(updates));
   }
@@ -74,7 +74,7 @@ test("a node that is cut off deletes saved keys only if it has all that the cach
 
 test("a node that is behind only adds newer changes, until a reload replaces the content", (t) => {
   const pass = clock(t);
-  const content = positioned({ op: "reload" }, put("shop/deleted", 1), { ...CAUGHT_UP, isBehind: true });
+  const content = positioned({ op: "reload" }, put("shop/deleted", 1), { ...CAUGHT_UP, lacks: [0, Infinity] });
   const older = [put("shop/a", 4), { op: "delete", key: "shop/b", timestamp: 4 }];
   for (const update of [{ op: "heartbeat" }, ...older, { op: "metadata" }, put("shop/c", 3)]) {
     assert.equal(content.apply(update), undefined);
@@ -86,6 +86,32 @@ test("a node that is behind only adds newer changes, until a reload replaces the
   );
   for (const update of [{ op: "reload" }, put("shop/a", 5), CAUGHT_UP]) content.apply(update);
   assert.deepEqual([[...content.entries.keys()], content.mergesReloads], [["a"], true]);
+});
+
+const LACKS_4_TO_5 = { ...CAUGHT_UP, lacks: [4, 5] };
+
+test("a reload hides all but the writes that its node may lack", () => {
+  const content = new Content("", true);
+  const loaded = [{ op: "restart" }, put("a", 3), put("b", 4), put("c", 5), put("d", 6), CAUGHT_UP];
+  for (const update of [...loaded, put("e", 5), put("f", 6), { op: "reload" }]) content.apply(update);
+  assert.deepEqual(content.apply(LACKS_4_TO_5).hidden, ["a", "d", "f"]);
+  assert.deepEqual([...content.entries.keys()], ["b", "c", "e"]);
+});
+
+test("permissions apply on top of the cache, but no deleted key returns", () => {
+  const [deleted, settled] = [put("shop/deleted", 1), { op: "settled", isWhole: true, position: "later" }];
+  const content = positioned({ op: "reload" }, deleted, LACKS_4_TO_5, { op: "delete", key: "shop/later" }, settled);
+  for (const name of ["c", "d", "c"]) {
+    const listing = [{ op: "reload" }, deleted, put("shop/later", 6), put(`shop/${name}`, 1), LACKS_4_TO_5];
+    for (const update of [...listing, settled]) content.apply(update);
+    assert.deepEqual([...content.entries.keys()], ["a", "b", name]);
+  }
+});
+
+test("a load that is held back is not followed by a reload, which would vouch for it", (t) => {
+  const [pass, content] = [clock(t), positioned({ op: "restart" }, CAUGHT_UP, { op: "rights" })];
+  pass(2000);
+  assert.equal(content.isReloadDue, false);
 });
 
 test("a cursor within a listing does not become the position", () => {

@@ -155,6 +155,13 @@ impl Seen {
         Some(self.intervals.get(&NodeTag::of(node))?.last()?.up_to)
     }
 
+    /// The last time before `timestamp` up to which the versions of `node` were applied.
+    pub fn last_before(&self, node: NodeTag, timestamp: Timestamp) -> Timestamp {
+        let ends = self.intervals.get(&node).into_iter().flatten().map(|interval| interval.up_to);
+        let earlier = ends.chain([self.complete_up_to]).filter(|end| *end < timestamp);
+        earlier.max().unwrap_or(Timestamp::MIN)
+    }
+
     /// The part of it up to `end`.
     #[must_use]
     pub fn up_to(&self, end: Timestamp) -> Self {

@@ -2,7 +2,7 @@
 
 import math
 import time
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from time import monotonic
 
 from ._fork import guard
@@ -12,6 +12,8 @@ from ._values import Entry
 OWN = ""
 
 Changes = dict[str, Entry | None]
+# The first and the last time of some writes, in Unix milliseconds.
+Span = tuple[float, float]
 
 
 class Content:
@@ -34,6 +36,9 @@ class Content:
         self.earlier: Changes | None = None
         # The names in the cache file, and the Unix milliseconds at which that was current.
         self.saved_names, self._saved_at = set[str](), -math.inf
+        # The names that have occurred since a load was first discarded. Those without an entry may have been deleted by
+        # writes that the node lacks, whereas others that a later load has were revealed.
+        self._known: set[str] | None = None
         # The node's time when `monotonic` was zero.
         self._epoch: float | None = None
         self.start_loading()
@@ -57,16 +62,33 @@ class Content:
         self.pending: Changes = {}
         self.is_loading = True
 
-    def discard_load(self) -> None:
-        self.pending, self.is_loading = {}, False
+    def discard_load(self, lacks: Span) -> None:
+        """Keeps only what it shows about permissions, since its values could take writes of the cache file back."""
+        listed = {name: entry for name, entry in self.pending.items() if entry}
+        known = self._known if self._known is not None else {*listed, *self.entries}
+        self.pending, self.is_loading = {name: listed[name] for name in listed.keys() - known}, False
+        self.hide_all_but(listed, lacks)
+        self._known = {name for name in known | listed.keys() if self.pending.get(name, True)}
+
+    def hide_all_but(self, listed: Container[str], lacks: Span | None) -> list[str]:
+        """Removes the entries that a node omits although it has their writes. Returns their keys."""
+        hidden = {
+            name: entry.key
+            for name, entry in (self.entries | self.pending).items()
+            if entry and name not in listed and not (lacks and lacks[0] <= entry.timestamp <= lacks[1])
+        }
+        self.pending |= dict.fromkeys(hidden)
+        return list(hidden.values())
 
     def collect(self, key: str, entry: Entry | None) -> None:
         self.pending[self.name(key)] = entry
+        if self._known is not None and not self.is_loading:
+            self._known.add(self.name(key))
 
     def publish(self, cursor: str = "", *, is_continuous: bool = False) -> None:
         changes, was_loading = self.pending, self.is_loading
         if was_loading:
-            changes = dict.fromkeys(self.entries) | changes
+            changes, self._known = dict.fromkeys(self.entries) | changes, None
         with guard():
             replaces_values = was_loading and (self.is_loaded or self._protects_file) and bool(self.entries)
             self._apply(changes, always=was_loading or not self.is_loaded)

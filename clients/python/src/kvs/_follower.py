@@ -6,6 +6,7 @@ from collections.abc import Callable
 from functools import partial
 from time import monotonic
 
+from ._content import Span
 from ._copy import Copy
 from ._errors import KvsError, UnavailableError, log
 from ._fork import guard, register
@@ -175,8 +176,10 @@ class Follower:
         # A load would discard the changes that wait for their publication, whereas their orders would stay.
         if self._position.is_from_file and self._content.pending:
             return False
-        # Permissions can also change at an edge that is offline.
-        return self._is_caught_up and self.copy.outage in (None, self._stale) and monotonic() > self._reload_at
+        # Permissions can also change at an offline edge, or a node that is cut off. One of 0.2 would take writes back.
+        is_cut_off = self._stream.cut_off_at is not None and "settle" in self._stream.applied
+        is_served = self.copy.outage in (None, self._stale) or (is_cut_off and self._stream.is_open())
+        return is_served and self._is_caught_up and not self._content.is_loading and monotonic() > self._reload_at
 
     def _preferences(self) -> list[str]:
         strict = ["handling=strict"] if self.copy.is_strict or self._content.is_loaded else []
@@ -217,10 +220,10 @@ class Follower:
                     self._listed.add(self._content.name(key))
                 if isinstance(update, Change):
                     self._content.collect(key, update.entry)
-            case CaughtUp(is_behind=True) if orders := self._position.note_lag():
-                self._resume_from_file(orders)
-            case CaughtUp(is_behind=is_behind, is_whole=is_whole):
-                self._catch_up(is_behind, is_whole=is_whole)
+            case CaughtUp(lacks=lacks) if lacks and (orders := self._position.note_lag()):
+                self._resume_from_file(orders, lacks)
+            case CaughtUp(lacks=lacks, is_whole=is_whole):
+                self._catch_up(lacks, is_whole=is_whole)
             # A load lists the metadata that exists, which is no change.
             case "metadata" | "rights" if self._is_caught_up or update == "rights":
                 self._reload_within(1)
@@ -234,10 +237,10 @@ class Follower:
                 if not self._content.is_loading:
                     self._publish()
 
-    def _resume_from_file(self, orders: Orders) -> None:
+    def _resume_from_file(self, orders: Orders, lacks: Span) -> None:
         """Discards a listing that would take writes back, and asks only for the changes after the saved position."""
         self._stream.close()
-        self._content.discard_load()
+        self._content.discard_load(lacks)
         self._stream.cursor, self._stream.orders, self._is_caught_up = self._content.cursor, orders, True
         self._reload_within(_BEHIND_INTERVAL)
 
@@ -247,15 +250,13 @@ class Follower:
         if was_loading:
             self._position.note_replacement()
 
-    def _catch_up(self, is_behind: bool, *, is_whole: bool) -> None:
-        if self._listed is not None and not is_behind:
-            for name, entry in (self._content.entries | self._content.pending).items():
-                if entry and name not in self._listed:
-                    self._content.collect(entry.key, None)
-                    self._stream.orders.forget(entry.key)
+    def _catch_up(self, lacks: Span | None, *, is_whole: bool) -> None:
+        if self._listed is not None:
+            for key in self._content.hide_all_but(self._listed, lacks):
+                self._stream.orders.forget(key)
         is_first, self._listed, self._is_caught_up = not self._content.is_loaded, None, True
         self._settle(is_whole=is_whole)
-        self._reload_within(_BEHIND_INTERVAL if is_behind else _RELOAD_INTERVAL)
+        self._reload_within(_BEHIND_INTERVAL if lacks else _RELOAD_INTERVAL)
         # Only a strict request tells an empty prefix from a forbidden one.
         if is_first and not self.copy.is_strict and not self._content.entries:
             self._reload_within(1)

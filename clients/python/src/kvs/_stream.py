@@ -11,6 +11,7 @@ import httpx
 
 from . import _json
 from ._connection import Connection
+from ._content import Span
 from ._errors import KvsError
 from ._io import Io
 from ._orders import Orders
@@ -42,9 +43,9 @@ class Reset:
 
 @dataclass(frozen=True)
 class CaughtUp:
-    """If the node `is_behind`, it lacks writes that the stream had delivered before a reload."""
+    """A node that is behind `lacks` writes that the stream had delivered before a reload."""
 
-    is_behind: bool
+    lacks: Span | None
     now: float | None
     is_whole: bool = True
 
@@ -181,7 +182,10 @@ class Stream:
             case "caught-up":
                 self._needs_session = False
                 fields = _json.loads(event.data or "{}")
-                return CaughtUp(bool(fields.get("behind")), _time_in(fields), fields.get("whole") is not False)
+                # A node of 0.3 does not tell which writes it lacks.
+                first, last = fields.get("lacks", (0, math.inf))
+                lacks = (float(first), float(last)) if fields.get("behind") else None
+                return CaughtUp(lacks, _time_in(fields), fields.get("whole") is not False)
             case "settled":
                 fields = _json.loads(event.data)
                 return Settled(bool(fields["whole"]), _time_in(fields))

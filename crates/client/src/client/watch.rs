@@ -331,10 +331,12 @@ impl Watch {
                 && let Some((mut mark, now)) =
                     Mark::decode(&event).map_err(|error| error.to_string())?
             {
-                if let Mark::CaughtUp { is_behind, .. } = &mut mark {
-                    // A node of 0.2 does not report this.
-                    *is_behind |= preferences.rewind.is_some()
-                        && (self.client.is_behind() || self.client.cut_off().is_some());
+                // A node of 0.2 does not report that it is behind.
+                if let Mark::CaughtUp { lacks, .. } = &mut mark
+                    && preferences.rewind.is_some()
+                    && (self.client.is_behind() || self.client.cut_off().is_some())
+                {
+                    *lacks = Some(copying::ANY_TIME);
                 }
                 self.node_time = now.map(|now| (now, Instant::now())).or(self.node_time);
                 self.advance(None);

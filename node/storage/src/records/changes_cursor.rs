@@ -241,6 +241,12 @@ impl ChangesCursor {
     pub fn is_ahead(&self) -> bool {
         !self.received.is_confirmed()
     }
+
+    /// The first and the last time of those writes, for a reader that has caught up. The node has the reader's other versions,
+    /// so a listing omits their keys only if they are hidden.
+    pub fn lacking(&self) -> Option<[UnixMillis; 2]> {
+        Some(self.received.lacking(&self.seen()?)?.map(Timestamp::millis))
+    }
 }
 
 impl Scan {

@@ -83,6 +83,12 @@ impl Received {
         self.unconfirmed.is_empty()
     }
 
+    /// The span of the writes that the node lacks. Each stands for the earlier ones of its origin, back to what is `seen`.
+    pub(super) fn lacking(&self, seen: &Seen) -> Option<[Timestamp; 2]> {
+        let first = self.unconfirmed.iter().map(|(node, at)| seen.last_before(*node, *at)).min()?;
+        Some([first, self.unconfirmed.iter().map(|(_, at)| *at).max()?])
+    }
+
     /// The last parts of a cursor: two, or none if there are no writes.
     pub(super) fn parts(&self) -> Vec<Vec<u8>> {
         if *self == Self::default() {

@@ -102,7 +102,7 @@ impl FakeStore {
         let notify = move |changes: &[FullChange]| {
             let changes = changes.iter().cloned().map(Input::Change);
             for input in
-                changes.chain([Input::Mark(Mark::CaughtUp { is_behind: false, is_whole: true })])
+                changes.chain([Input::Mark(Mark::CaughtUp { lacks: None, is_whole: true })])
             {
                 drop(shared.update(|state| state.apply(input, ALWAYS)));
             }

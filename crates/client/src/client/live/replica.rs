@@ -5,14 +5,14 @@ mod orders;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use self::load::{Basis, History, Hold, Load};
 use self::orders::Orders;
 use super::cache::Saved;
-use crate::client::watch::copying::{Mark, Opening};
+use crate::client::watch::copying::{ANY_TIME, Mark, Opening};
 use crate::{ChangeOp, FullChange, Selection, TreeItem};
 
 /// A change of permissions causes no events for the keys that it reveals or hides.
@@ -43,6 +43,9 @@ pub(super) struct Replica {
     load: Option<Load>,
     basis: Basis,
     history: History,
+    /// The names that have occurred since a listing was first discarded. Those without an item may have been deleted by
+    /// writes that the node lacks, whereas others that a later listing has were revealed.
+    known: Option<HashSet<String>>,
     /// Whether all items are gone without a proof that they were deleted, and none has arrived since.
     pub(super) is_emptied: bool,
     /// The names of which the node had an older state at the last load.
@@ -205,7 +208,8 @@ impl Replica {
             Input::Reset { has_only_purged } => self.reset(has_only_purged),
             Input::Read { changes, is_behind, is_whole } => {
                 self.take_read(changes, is_behind);
-                self.mark(Mark::CaughtUp { is_behind, is_whole }, moment, &mut effects);
+                let lacks = is_behind.then_some(ANY_TIME);
+                self.mark(Mark::CaughtUp { lacks, is_whole }, moment, &mut effects);
             }
             Input::Mark(Mark::NewRights) => self.needs_reload = true,
             Input::Mark(mark) => self.mark(mark, moment, &mut effects),
@@ -265,6 +269,9 @@ impl Replica {
         let (key, uuid, timestamp, expires) =
             (change.key, change.uuid, change.timestamp, change.expires);
         let item = value.map(|value| Arc::new(TreeItem { key, uuid, timestamp, expires, value }));
+        if let (Some(known), None | Some(Load::Resuming)) = (&mut self.known, &self.load) {
+            known.insert(name.clone());
+        }
         if item.is_none() {
             self.streamed.remove(&name);
         } else if self.load.is_none() {
@@ -280,8 +287,8 @@ impl Replica {
 
     fn mark(&mut self, mark: Mark, moment: Moment<'_>, effects: &mut Effects) {
         let is_whole = match mark {
-            Mark::CaughtUp { is_behind, is_whole } => {
-                self.catch_up(is_behind, effects);
+            Mark::CaughtUp { lacks, is_whole } => {
+                self.catch_up(lacks, effects);
                 is_whole
             }
             Mark::Settled { is_whole } => is_whole,

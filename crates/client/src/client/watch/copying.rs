@@ -9,6 +9,11 @@ use crate::sse::Event;
 /// The seconds for which a copy waits for the proof that it has whole batches.
 pub(in crate::client) const SETTLE: u32 = 10;
 
+/// The first and the last time of some writes, in Unix milliseconds.
+pub(in crate::client) type Span = [u64; 2];
+/// For a node that is behind, and does not tell which writes it lacks.
+pub(in crate::client) const ANY_TIME: Span = [0, u64::MAX];
+
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::client) struct Preferences {
     /// Whether the stream is a plain watch with marks, which skips repeated changes.
@@ -55,7 +60,7 @@ pub(in crate::client) enum Mark {
     /// The node has proven that the stream has sent whole batches, or else has not for some time.
     Settled { is_whole: bool },
     /// All keys have been sent. A node that is behind lacks writes from before the reload.
-    CaughtUp { is_behind: bool, is_whole: bool },
+    CaughtUp { lacks: Option<Span>, is_whole: bool },
     /// All complete events of one read from the network have been returned. A heartbeat is such a read too.
     EndOfRead { is_within_event: bool },
     /// The caller's scopes or groups have changed.
@@ -79,6 +84,7 @@ pub(in crate::client) struct Standing {
 struct Data {
     whole: Option<bool>,
     behind: bool,
+    lacks: Option<Span>,
     now: Option<u64>,
     cause: Option<String>,
 }
@@ -134,7 +140,7 @@ impl Mark {
         let mark: fn(&Data) -> Self = match event.name.as_str() {
             "settled" => |data| Self::Settled { is_whole: data.whole == Some(true) },
             "caught-up" => |data| Self::CaughtUp {
-                is_behind: data.behind,
+                lacks: data.lacks.or(data.behind.then_some(ANY_TIME)),
                 is_whole: data.whole != Some(false),
             },
             "rights" => |_| Self::NewRights,

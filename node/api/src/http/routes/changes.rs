@@ -74,7 +74,8 @@ const DESCRIPTION: &str = "With `since` or `until`, lists the changes in that ti
     and both have the time of the node as `now`. The event `rights` then reports changed scopes or groups, and a page in commit \
     order has the member `whole`. \
     With `after=start` and `Prefer: reload=CURSOR`, `caught-up` has `behind: true` if the node lacks writes that the client \
-    had at that cursor. With `settle`, so have `settled` and pages, and `reset` has a `cause`: `purged`, `lost` or `other-store`. \
+    had at that cursor, and `lacks` with the first and the last time of those. With `settle`, `settled` and pages have \
+    `behind` too, and `reset` has a `cause`: `purged`, `lost` or `other-store`. \
     `Prefer: store=same` refuses the last of these with 409. `Preference-Applied` lists which of the three the node applies. With `Prefer: handling=strict`, a \
     stream is refused if the caller's scopes reach none of its prefixes. An `EventSource` does not reconnect after a \
     status 429 or 503. So it gets the status 200 with `retry:`, and the end of the stream.";

@@ -100,6 +100,19 @@ fn a_reader_that_is_ahead_goes_on_until_its_writes_have_arrived_or_are_lost() {
 }
 
 #[test]
+fn a_node_lacks_the_writes_of_a_reader_from_the_last_one_that_it_has_of_their_origin() {
+    let time = |millis| Timestamp::at(UnixMillis(millis)).bits();
+    // A later write is of another start, and so does not show that the earlier ones have arrived.
+    for (last, expected) in [(7, Some([7, 9])), (9, None), (11, Some([0, 9]))] {
+        let present = member(OTHER, time(last));
+        let mut moved = ChangesCursor::end(&member(NODE, time(9))).resume(None, &present).unwrap();
+        assert!(Arc::make_mut(&mut moved.received).confirm(&present));
+        moved.catch_up(&present);
+        assert_eq!(moved.lacking(), expected.map(|span| span.map(UnixMillis)), "{last}");
+    }
+}
+
+#[test]
 fn a_reader_that_leaves_in_the_middle_takes_along_what_it_was_sent() {
     let mut reader = ChangesCursor::beginning(&member(NODE, 8));
     let resumed = |reader: &ChangesCursor| {

@@ -8,10 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Effects, Freshness, Moment, RELOAD_INTERVAL, Replica, is_expired};
-use crate::client::watch::copying::{Opening, Start};
+use crate::client::watch::copying::{Opening, Span, Start};
 use crate::{FullChange, TreeItem};
 
-/// For a node that lacks writes of the copy, and so cannot show which keys are hidden.
+/// For a node that lacks writes of the copy, and so cannot show whether their keys are hidden.
 pub(super) const RELOAD_WHILE_BEHIND: Duration = Duration::from_mins(1);
 /// The milliseconds of contact after which a node that was cut off counts as caught up.
 pub(super) const CATCH_UP: u64 = 20_000;
@@ -120,24 +120,26 @@ impl Replica {
     }
 
     /// All keys have been listed.
-    pub(super) fn catch_up(&mut self, is_behind: bool, effects: &mut Effects) {
+    pub(super) fn catch_up(&mut self, lacks: Option<Span>, effects: &mut Effects) {
         self.newer.clear();
-        match self.load.take() {
-            load @ (None | Some(Load::Resuming)) => self.load = load,
-            Some(Load::Replacing { .. }) if is_behind && self.history == History::Continued => {
-                self.start_anew(History::Unknown);
+        match (self.load.take(), lacks) {
+            (load @ (None | Some(Load::Resuming)), _) => self.load = load,
+            (Some(Load::Replacing { .. }), Some(lacks)) if self.history == History::Continued => {
+                self.discard_listing(lacks);
                 (self.load, effects.rewinds) = (Some(Load::Resuming), true);
             }
-            Some(Load::Replacing { .. }) => {
-                self.history = if is_behind { History::Broken } else { self.history };
+            (Some(Load::Replacing { .. }), _) => {
+                self.history = if lacks.is_some() { History::Broken } else { self.history };
                 self.load = Some(Load::Replacing { is_complete: true });
             }
-            Some(Load::Merging { listed, older }) if is_behind => {
-                let unlisted = self.items.keys().filter(|name| !listed.contains(*name));
+            (Some(Load::Merging { mut listed, older }), Some(lacks)) => {
+                let unlisted = self.written_in(lacks).filter(|name| !listed.contains(*name));
                 self.newer = unlisted.cloned().chain(older).collect();
+                listed.extend(self.newer.iter().cloned());
+                self.hide_all_but(&listed);
                 effects.note_load(RELOAD_WHILE_BEHIND);
             }
-            Some(Load::Merging { mut listed, .. }) => {
+            (Some(Load::Merging { mut listed, .. }), None) => {
                 // A node of 0.2 cannot tell that it lacks the writes that another node has delivered, and neither can a read.
                 let is_old = self.is_settled.is_none();
                 self.streamed.retain(|name, is_earlier| {
@@ -150,6 +152,25 @@ impl Replica {
                 effects.note_load(RELOAD_INTERVAL);
             }
         }
+    }
+
+    /// Keeps only what a listing shows about permissions, since its values could take writes of the cache file back.
+    fn discard_listing(&mut self, lacks: Span) {
+        let mut listing = std::mem::take(&mut self.buffer);
+        self.start_anew(History::Unknown);
+        listing.retain(|_, item| item.is_some());
+        let kept: HashSet<_> = listing.keys().chain(self.written_in(lacks)).cloned().collect();
+        self.hide_all_but(&kept);
+        let known = self.known.get_or_insert(kept);
+        known.retain(|name| !self.buffer.contains_key(name));
+        self.buffer.extend(listing.into_iter().filter(|(name, _)| known.insert(name.clone())));
+    }
+
+    /// The names with a published or buffered value from this span of time.
+    fn written_in(&self, [first, last]: Span) -> impl Iterator<Item = &String> {
+        let buffered = self.buffer.iter().filter_map(|(name, item)| Some((name, item.as_ref()?)));
+        let all = self.items.iter().chain(buffered);
+        all.filter(move |(_, item)| (first..=last).contains(&item.timestamp)).map(|(name, _)| name)
     }
 
     /// At a mark, ends the load if that is possible. Returns whether the buffer can be published.
@@ -237,6 +258,7 @@ impl Replica {
             self.buffer.entry(name.clone()).or_insert(None);
         }
         (self.load, self.basis, self.history) = (None, Basis::Node, History::Unknown);
+        self.known = None;
         effects.note_load(RELOAD_INTERVAL);
     }
 }

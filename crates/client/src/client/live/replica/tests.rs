@@ -11,7 +11,9 @@ use crate::client::watch::copying::Start;
 use crate::{Change, Value};
 
 const WHOLE: Mark = Mark::Settled { is_whole: true };
-const CAUGHT_UP: Mark = Mark::CaughtUp { is_behind: false, is_whole: true };
+const CAUGHT_UP: Mark = Mark::CaughtUp { lacks: None, is_whole: true };
+const BEHIND: Mark = Mark::CaughtUp { lacks: Some(ANY_TIME), is_whole: true };
+const LACKS_4_TO_5: Mark = Mark::CaughtUp { lacks: Some([4, 5]), is_whole: true };
 const HEARTBEAT: Mark = Mark::EndOfRead { is_within_event: false };
 
 /// A replica of `shop`. The number of a version is its order, its timestamp and its value.
@@ -193,9 +195,21 @@ fn a_reload_at_a_node_that_is_behind_takes_nothing_back() {
     drop(stream.send(ChangeOp::Delete, "deleted", 5));
     stream.open(Start::Reload);
     stream.put(&[("changed", 1), ("deleted", 1), ("revealed", 1)]);
-    let effects = stream.mark(Mark::CaughtUp { is_behind: true, is_whole: true });
+    let effects = stream.mark(BEHIND);
     assert_eq!(effects.reload_within, Some(RELOAD_WHILE_BEHIND));
     assert_eq!(stream.versions(), [("added", 5), ("changed", 5), ("revealed", 1)]);
+}
+
+#[test]
+fn a_reload_at_a_node_that_is_behind_hides_all_but_the_writes_that_it_may_lack() {
+    let mut stream = Stream::loaded(&[("before", 3), ("first", 4), ("last", 5), ("after", 6)]);
+    stream.put(&[("buffered", 5), ("buffered secret", 6)]);
+    stream.open(Start::Reload);
+    drop(stream.mark(LACKS_4_TO_5));
+    assert_eq!(stream.versions(), [("buffered", 5), ("first", 4), ("last", 5)]);
+    stream.open(Start::Reload);
+    stream.put(&[("before", 3)]);
+    assert_eq!(stream.changed_at(LACKS_4_TO_5), ["before"]);
 }
 
 #[test]
@@ -239,7 +253,7 @@ fn a_reload_that_one_node_has_not_applied_replaces_the_content() {
     stream.open(Start::Reload);
     stream.put(&[("a", 1)]);
     assert!(stream.changed_at(WHOLE).is_empty());
-    drop(stream.mark(Mark::CaughtUp { is_behind: true, is_whole: true }));
+    drop(stream.mark(BEHIND));
     assert_eq!(stream.versions(), [("a", 1)]);
 }
 

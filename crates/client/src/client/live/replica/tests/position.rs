@@ -2,8 +2,6 @@
 
 use super::*;
 
-const BEHIND: Mark = Mark::CaughtUp { is_behind: true, is_whole: true };
-
 /// Starts from a cache file with a cursor.
 fn restarted(versions: &[(&str, u64)], start: Start) -> Stream {
     let items = Stream::loaded(versions).replica.items.into_values().map(Arc::unwrap_or_clone);
@@ -35,6 +33,24 @@ fn a_node_that_lacks_saved_writes_only_adds_later_ones() {
     stream.put(&[("changed", 2), ("later", 4)]);
     assert!(stream.mark(WHOLE).has_loaded && stream.replica.is_saved());
     assert_eq!(stream.versions(), [("added", 3), ("changed", 3), ("later", 4)]);
+}
+
+#[test]
+fn a_node_that_lacks_saved_writes_hides_and_reveals_keys_but_brings_back_no_deleted_one() {
+    let mut stream = restarted(&[("added", 4), ("secret", 1)], Start::Saved);
+    for (listed, changed) in [
+        (&[("deleted", 1)][..], &["secret"][..]),
+        (&[("deleted", 1), ("deleted later", 6), ("revealed", 1)], &["revealed"]),
+        (&[("deleted", 1), ("secret", 1)], &["revealed", "secret"]),
+    ] {
+        stream.put(listed);
+        assert!(stream.mark(LACKS_4_TO_5).rewinds);
+        stream.open(Start::Resumed);
+        assert_eq!(stream.changed_at(WHOLE), changed);
+        drop(stream.send(ChangeOp::Delete, "deleted later", 7));
+        stream.open(Start::Saved);
+    }
+    assert_eq!(stream.versions(), [("added", 4), ("secret", 1)]);
 }
 
 #[test]

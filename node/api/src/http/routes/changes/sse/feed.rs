@@ -195,7 +195,8 @@ impl Feed {
             (mark.whole, mark.now) = (Some(whole), Some(self.watcher.node().database().now().0));
         }
         if self.scan.take().is_some() {
-            let data = Mark { whole: mark.whole.filter(|whole| !whole), ..mark }.to_json();
+            let lacks = position.lacking().map(|span| span.map(|time| time.0));
+            let data = Mark { whole: mark.whole.filter(|whole| !whole), lacks, ..mark }.to_json();
             chunk.event("caught-up", position, &data);
         }
         if mark.whole.is_some() {
@@ -233,6 +234,9 @@ struct Mark {
     whole: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     behind: Option<bool>,
+    /// The first and the last time of the writes by which it is behind, in Unix milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lacks: Option<[u64; 2]>,
     /// The node's time in Unix milliseconds, by which a copy lets values expire. The client's clock may be wrong.
     #[serde(skip_serializing_if = "Option::is_none")]
     now: Option<u64>,
