@@ -88,6 +88,8 @@ struct Connection {
     is_behind: bool,
     /// For how long the node had reached no other member, and when it reported that.
     cut_off: Option<(Duration, Instant)>,
+    /// For how long the keys at an edge had not followed its hub at the last read, and when that was.
+    stale: Option<(Duration, Instant)>,
     /// The search for a better node, while this one is cut off.
     search: Option<BoxFuture<'static, Endpoint>>,
 }
@@ -247,7 +249,8 @@ impl Follow {
 
     /// For how long the keys have not followed their owner, if the node is an edge that is not in sync with its hub.
     pub(super) fn stale(&self) -> Option<Duration> {
-        let (age, reported_at) = self.connection.as_ref().and(self.watch.as_ref())?.stale?;
+        let at_read = self.connection.as_ref()?.stale;
+        let (age, reported_at) = self.watch.as_ref().map_or(at_read, |watch| watch.stale)?;
         Some(age.saturating_add(reported_at.elapsed()))
     }
 
@@ -410,7 +413,7 @@ async fn is_unknown(client: &Client, cursor: Option<&str>) -> bool {
 
 impl Connection {
     fn new() -> Self {
-        Self { since: Instant::now(), is_behind: false, cut_off: None, search: None }
+        Self { since: Instant::now(), is_behind: false, cut_off: None, stale: None, search: None }
     }
 
     fn note_contact(&mut self, cut_off: Option<Duration>) {

@@ -418,7 +418,14 @@ async fn an_edge_below_an_offline_one_has_no_error_and_knows_what_is_stale() {
     let user = crate::cluster::followers::User::of(&[&till]);
     let render = user.render_with("{{ keys('catalog') }}", &[]);
     render.reports("not in sync with its hub").await;
+    let warns_once = || {
+        let output = user.run(&["render", "app.j2", "--once"]);
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8_lossy(&output.stderr).contains("not in sync with its hub")
+    };
+    assert!(warns_once());
     hub.proxy.repair();
     until_status(&till.client(), |status| status.stale.is_empty()).await;
     render.reports("in sync with its hub again").await;
+    assert!(!warns_once());
 }

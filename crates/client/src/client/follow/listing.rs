@@ -34,6 +34,8 @@ pub struct Listing {
     /// The last change of each selected key.
     pub(crate) changes: BTreeMap<String, FullChange>,
     pub(crate) is_whole: bool,
+    /// For how long the keys at an edge had not followed its hub at the last page.
+    pub(super) stale: Option<Duration>,
     /// How long to wait for the node's proof.
     patience: Duration,
     /// When that ends, once the node has listed all that it has.
@@ -61,6 +63,8 @@ struct Page {
     whole: Option<bool>,
     #[serde(default)]
     behind: bool,
+    /// In seconds.
+    stale: Option<u64>,
     cursor: String,
 }
 
@@ -72,6 +76,7 @@ impl Listing {
             selection,
             changes: BTreeMap::new(),
             is_whole: false,
+            stale: None,
             patience,
             deadline: None,
             pages: 0,
@@ -91,11 +96,11 @@ impl Listing {
             self.is_whole = true;
             return Ok(ListingProgress::Done);
         }
-        let Page { items, next, whole, cursor, .. } = match self.read_page(client).await {
+        let Page { items, next, whole, stale, cursor, .. } = match self.read_page(client).await {
             Err(error) if is_unsupported(&error) => return Ok(ListingProgress::Unavailable),
             page => page?,
         };
-        self.query.after = Some(cursor);
+        (self.query.after, self.stale) = (Some(cursor), stale.map(Duration::from_secs));
         for full in items {
             self.add(full);
         }

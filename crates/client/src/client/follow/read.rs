@@ -1,5 +1,7 @@
 //! Reads a selection of keys from the node of a follower.
 
+use tokio::time::Instant;
+
 use super::listing::{Listing, ListingProgress};
 use super::{Follow, MAX_SILENCE};
 use crate::client::retry;
@@ -32,7 +34,11 @@ impl Follow {
     ) -> Result<(Read, Client), ClientError> {
         let mut client = self.reader()?;
         let read = loop {
-            match self.request(listing.advance(&client)).await? {
+            let progress = self.request(listing.advance(&client)).await?;
+            if let Some(connection) = &mut self.connection {
+                connection.stale = listing.stale.map(|age| (age, Instant::now()));
+            }
+            match progress {
                 // Otherwise, each page would wait for the session.
                 ListingProgress::More if client.is_behind() => client = client.with_session_wait(0),
                 ListingProgress::More => {}

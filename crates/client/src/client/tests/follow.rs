@@ -15,7 +15,7 @@ use super::{change, event, events, paths, problem_of_kind, server};
 use crate::client::retry::backoff;
 use crate::{
     ChangesQuery, Client, Endpoint, Endpoints, ErrorClass, Follow, FollowEvent, Readiness,
-    SESSION_BEHIND, SESSION_INVALID, Selection, WatchUpdate,
+    SESSION_BEHIND, SESSION_INVALID, Selection, Subscriber, SubscriberEvent, WatchUpdate,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -214,4 +214,18 @@ fn attempts_to_reach_a_node_are_rarer_after_each_failure() {
         assert!((least..least * 2).contains(&pause(failures).as_millis()), "{failures}");
     }
     assert_eq!(backoff(1, 2, ErrorClass::Unavailable), None);
+}
+
+#[tokio::test]
+async fn a_subscriber_without_changes_learns_from_a_page_that_its_edge_is_stale() {
+    for stale in [None, Some(9)] {
+        let page = json!({ "items": [], "cursor": "c", "whole": true, "stale": stale });
+        let (_server, edge) = node("edge", ResponseTemplate::new(200).set_body_json(page)).await;
+        let mut follow = Follow::new(Arc::new(Listed(vec![edge.clone()].into())), &edge.client);
+        let (mut subscriber, mut selection) = (Subscriber::without_changes(), Selection::default());
+        selection.add_below("shop");
+        subscriber.select(selection);
+        while !matches!(subscriber.next(&mut follow).await, SubscriberEvent::Loaded) {}
+        assert_eq!(subscriber.is_stale(), stale.is_some());
+    }
 }

@@ -72,7 +72,7 @@ const DESCRIPTION: &str = "With `since` or `until`, lists the changes in that ti
     block with only an `id` advances the cursor. With `Prefer: settle=SECONDS`, the event `settled` has `whole: true` once the \
     client is proven to have every atomic batch whole, and `whole: false` if that takes longer. `caught-up` waits for the same, \
     and both have the time of the node as `now`. The event `rights` then reports changed scopes or groups, and a page in commit \
-    order has the member `whole`. \
+    order has the member `whole`. At an edge, it has `stale` with the seconds for which its keys have been out of sync. \
     With `after=start` and `Prefer: reload=CURSOR`, `caught-up` has `behind: true` if the node lacks writes that the client \
     had at that cursor, and `lacks` with the first and the last time of those. With `settle`, `settled` and pages have \
     `behind` too, and `reset` has a `cause`: `purged`, `lost` or `other-store`. \

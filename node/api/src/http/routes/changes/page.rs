@@ -113,13 +113,18 @@ async fn long_poll(
 struct Format {
     values: Option<ValueFormat>,
     answer_size: usize,
-    /// Whether the client has asked for the members `whole` and `behind`.
+    /// Whether the client has asked for the members `whole`, `behind` and `stale`.
     settles: bool,
+    stale: Option<Duration>,
 }
 
 impl Format {
     fn of(call: &Call, selection: &Selection, bounds: Bounds) -> Self {
-        Self { values: selection.values, answer_size: bounds.bytes, settles: settles(call) }
+        let settles = settles(call);
+        let stale = settles.then(|| call.node.stale_prefixes()).and_then(|all| {
+            selection.prefixes.iter().filter_map(|prefix| all.age_of(prefix.as_str())).max()
+        });
+        Self { values: selection.values, answer_size: bounds.bytes, settles, stale }
     }
 
     fn write(self, batch: Batch) -> Result<Vec<u8>, StoreError> {
@@ -131,6 +136,9 @@ impl Format {
         let mut text = body.finish_at(has_more.then_some(&cursor), &cursor);
         if self.settles {
             text.pop();
+            if let Some(age) = self.stale {
+                text.extend_from_slice(format!(r#","stale":{}"#, age.as_secs()).as_bytes());
+            }
             text.extend_from_slice(format!(r#"{behind},"whole":{is_whole}}}"#).as_bytes());
         }
         Ok(text)
