@@ -177,6 +177,17 @@ def test_a_delete_of_the_last_key_empties_a_binding_at_its_start(app: Applicatio
     eventually(app.error, "")
 
 
+def test_a_delete_of_the_last_key_empties_a_binding_although_its_node_stays_cut_off(
+    app: Application, cluster: Cluster, proxy: Proxy, key: str
+) -> None:
+    cluster.put(f"{key}/a", 1)
+    app.run_once()
+    cluster.delete(f"{key}/a")
+    proxy.headers["kvs-cut-off"] = "9"
+    app.start()
+    app.await_values({})
+
+
 @pytest.mark.parametrize("case", ["another cluster", "the same cluster file", "a node of 0.2"])
 def test_an_empty_replacement_does_not_empty_a_binding_at_its_start(
     app: Application, cluster: Cluster, other_store: Cluster, proxy: Proxy, key: str, case: str
