@@ -163,11 +163,14 @@ impl ConfigMapReconciler<'_> {
             return self.update_keys(&source, live).await;
         }
         let (mut keys, current) = source.current(self.map).await?;
+        let mut deleted = None;
         if let Some(live) = &live {
             keys.add_awaited(&source.client(), self.map, live).await?;
+            deleted = keys.remove_deleted(&source.client(), self.map, live).await?;
         }
-        let store =
-            Store { timestamps: keys.timestamps, cursor: current.cursor.clone(), ..source.store };
+        // The object keeps its cursor as long as only that knows of a delete.
+        let cursor = current.cursor.clone().filter(|_| deleted.is_none());
+        let store = Store { timestamps: keys.timestamps, cursor, ..source.store };
         let copied = self.update_object(&keys.values, &store, live).await?;
         let mut ready = copied.ready(self.map);
         let exposure = config_map::exposure(self.map, &keys.values);
@@ -181,7 +184,7 @@ impl ConfigMapReconciler<'_> {
             let separator = if ready.message.is_empty() { "" } else { "; " };
             ready.message.extend([separator, note]);
         }
-        match &current.newer_than_node {
+        match current.newer_than_node.as_ref().or(deleted.as_ref()) {
             Some(key) => Err(newer_than_node(self.map, key).into()),
             None if !current.is_whole => Err(batch_unproven(self.map).into()),
             None => Ok(Synced { ready, copied, deployed: Deployed::default() }),

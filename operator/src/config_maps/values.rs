@@ -1,10 +1,11 @@
 //! Reads the keys of a `KvsConfigMap`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::TryStreamExt as _;
 use kvs_client::{
-    Client, ClientError, PageOptions, Selection, Stored, TreeItem, TreeOptions, Value,
+    ChangeOp, ChangesQuery, Client, ClientError, PageOptions, Selection, Stored, TreeItem,
+    TreeOptions, Value,
 };
 use kvs_operator_core::config_map::{self, Position, Timestamps, Values, check_size};
 use kvs_operator_core::crd::{ConfigSource, KvsConfigMap};
@@ -70,6 +71,39 @@ impl Keys {
         }
         Ok(())
     }
+
+    /// Removes the keys that an object lacks because of deletes that the node has yet to receive, and returns one of them. A
+    /// key that is new instead is among the changes after the cursor of the object.
+    pub(super) async fn remove_deleted(
+        &mut self,
+        client: &Client,
+        map: &KvsConfigMap,
+        object: &serde_json::Value,
+    ) -> Result<Option<String>, ClientError> {
+        // With `spec.items`, a delete does not change the object.
+        let cursor = Position::of(object).cursor.filter(|_| map.spec.items.is_empty());
+        let (selection, has) = (selection(map), config_map::data_of(map.spec.kind, object));
+        let key = |name: &str| format!("{}/{name}", map.spec.prefix);
+        let lacking = self.values.keys().filter(|name| !has.contains_key(&name.replace('/', ".")));
+        let mut deleted: BTreeSet<String> = lacking.map(|name| key(name)).collect();
+        let client = client.with_session_wait(0).with_optional_session();
+        let Some(cursor) = cursor.filter(|_| !deleted.is_empty()) else { return Ok(None) };
+        if !client.is_behind_cursor(&selection, &cursor).await? {
+            return Ok(None);
+        }
+        let mut next = Some(cursor);
+        while let Some(after) = next {
+            let query = ChangesQuery::new([&map.spec.prefix]).after(Some(&after));
+            let page = client.poll_changes(&query, None, 0).await?;
+            for full in page.items.iter().filter(|full| full.change.op == ChangeOp::Put) {
+                deleted.remove(&full.change.key);
+            }
+            next = page.next;
+        }
+        self.values.retain(|name, _| !deleted.contains(&key(name)));
+        self.timestamps.retain(|name, _| !deleted.contains(&key(name)));
+        Ok(deleted.pop_first())
+    }
 }
 
 /// All keys below the prefix. Of a cluster as the source, only those of `spec.items`, if it has some.
@@ -133,7 +167,9 @@ pub(super) fn value(content: Vec<u8>) -> Result<Value, ClientError> {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
-    use wiremock::{Mock, MockServer, ResponseTemplate, matchers::path};
+    use uuid::Uuid;
+    use wiremock::matchers::{path, query_param};
+    use wiremock::{Mock, MockServer, ResponseTemplate};
 
     use super::*;
 
@@ -163,6 +199,36 @@ mod tests {
                 .await
                 .unwrap();
             assert_eq!(keys.timestamps.get("a"), is_awaited.then_some(&0), "{behind} {since:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_key_that_the_object_lacks_was_deleted_if_the_node_is_behind_and_has_no_later_write()
+    {
+        let spec = serde_json::from_value(json!({ "cluster": "db", "prefix": "shop" })).unwrap();
+        let map = KvsConfigMap::new("web", spec);
+        let notes = json!({ "kvs.kalzu.dev/cursor": "c" });
+        let object = json!({ "metadata": { "annotations": notes }, "data": { "db.host": "" } });
+        let put = json!({
+            "op": "put", "key": "shop/new", "uuid": Uuid::nil(), "timestamp": 1, "origin": Uuid::nil(), "cursor": "e",
+        });
+        for (behind, left) in
+            [(true, &["db/host", "new"][..]), (false, &["db/host", "deleted", "new"])]
+        {
+            let node = MockServer::start().await;
+            for (after, page) in [
+                ("c", json!({ "items": [], "next": "d", "cursor": "d", "behind": behind })),
+                ("d", json!({ "items": [put], "cursor": "e" })),
+            ] {
+                let page = ResponseTemplate::new(200).set_body_json(page);
+                Mock::given(query_param("after", after)).respond_with(page).mount(&node).await;
+            }
+            let values = ["db/host", "deleted", "new"].map(|key| (key.to_owned(), Vec::new()));
+            let mut keys = Keys { values: values.into(), timestamps: Timestamps::new() };
+            let client = Client::new(&node.uri(), None).unwrap();
+            let deleted = keys.remove_deleted(&client, &map, &object).await.unwrap();
+            assert_eq!(deleted.as_deref(), behind.then_some("shop/deleted"));
+            assert!(keys.values.keys().eq(left), "{behind}");
         }
     }
 

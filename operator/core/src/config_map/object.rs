@@ -93,7 +93,7 @@ pub fn next(
     for field in ["labels", "annotations"] {
         let mut changes = changed_fields(&wanted["metadata"][field], &live["metadata"][field]);
         // The cursor also moves while the values stay.
-        if !changes.contains_key(WRITTEN) {
+        if patch.is_empty() && !changes.contains_key(WRITTEN) {
             changes.remove(CURSOR);
         }
         if !changes.is_empty() {

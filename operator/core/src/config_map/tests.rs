@@ -416,6 +416,16 @@ fn the_cursor_is_saved_only_together_with_new_writes() {
 }
 
 #[test]
+fn the_cursor_is_saved_with_the_delete_of_a_key_whose_time_is_not_recorded() {
+    let (map, before) = (map(json!({})), bytes(&[("a", "1"), ("old", "1")]));
+    let at = |cursor: &str| Store { cursor: Some(cursor.to_owned()), ..store(1) };
+    let Ok(ObjectStep::Create(object)) = next(&map, &before, &at("first"), None) else { panic!() };
+    let step = next(&map, &bytes(&[("a", "1")]), &at("second"), Some(&object));
+    let Ok(ObjectStep::Patch(patch)) = step else { panic!() };
+    assert_eq!(Position::of(&patch).cursor.as_deref(), Some("second"));
+}
+
+#[test]
 fn a_secret_in_a_config_map_gets_a_warning_without_its_value() {
     let (secret, open) = (bytes(&[("a", "1"), ("secrets/db", "plum7")]), bytes(&[("a", "1")]));
     let warning = exposure(&map(json!({})), &secret).unwrap();
