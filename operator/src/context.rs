@@ -12,6 +12,7 @@ use kvs_operator_core::text::truncate;
 use kvs_types::UnixMillis;
 
 use crate::api_support::ApiSupport;
+use crate::inventory::Inventory;
 use crate::lease_guard::LeaseGuard;
 use crate::metrics::Metrics;
 
@@ -33,6 +34,7 @@ pub struct Context {
     pub metrics: Arc<Metrics>,
     /// Fields and kinds that the API server supports.
     pub api_support: ApiSupport,
+    pub(crate) inventory: Inventory,
     environment: build::Environment,
     recorder: Recorder,
 }
@@ -61,6 +63,7 @@ impl Context {
             name,
             metrics,
             api_support: ApiSupport::default(),
+            inventory: Inventory::default(),
             recorder,
         }
     }

@@ -10,6 +10,7 @@ mod api_support;
 pub mod backups;
 pub mod config_maps;
 pub mod context;
+mod inventory;
 pub mod lease;
 pub mod lease_guard;
 pub mod metrics;

@@ -7,7 +7,9 @@ use kube::api::{
     ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams,
     Preconditions,
 };
-use kube::core::{GroupVersionKind, NamespaceResourceScope, Status, TypeMeta};
+use kube::core::{
+    DynamicResourceScope, GroupVersionKind, NamespaceResourceScope, Status, TypeMeta,
+};
 use kube::{Api, Client, Error, Resource, ResourceExt as _};
 use kvs_operator_core::build::{ResourceBuilder, with_hash};
 use kvs_operator_core::compare;
@@ -19,6 +21,14 @@ use serde_json::{Value, json};
 use crate::context::Context;
 
 pub fn api(client: &Client, namespace: &str, version: &str, kind: &str) -> Api<DynamicObject> {
+    api_as(client, namespace, version, kind)
+}
+
+/// Like [`api`], for whole objects or their metadata.
+pub(crate) fn api_as<K>(client: &Client, namespace: &str, version: &str, kind: &str) -> Api<K>
+where
+    K: Resource<DynamicType = ApiResource, Scope = DynamicResourceScope>,
+{
     let (group, version) = version.split_once('/').unwrap_or(("", version));
     let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind));
     if namespace.is_empty() {
@@ -72,13 +82,17 @@ where
     Err(Error::Api(Status::failure(&message, "Conflict").with_code(409).boxed()))
 }
 
-/// Applies an object unless it is up to date; returns whether it was written.
-pub async fn apply(client: &Client, object: Value, live: Option<&Value>) -> Result<bool, Error> {
+/// Applies an object unless it is up to date; returns the version that is.
+pub async fn apply(
+    client: &Client,
+    object: Value,
+    live: Option<&Value>,
+) -> Result<Option<String>, Error> {
     let object = with_hash(object);
-    if live.is_some_and(|live| compare::is_up_to_date(&object, live)) {
-        return Ok(false);
+    match live.filter(|live| compare::is_up_to_date(&object, live)) {
+        Some(live) => Ok(live["metadata"]["resourceVersion"].as_str().map(str::to_owned)),
+        None => server_side_apply(client, &object).await,
     }
-    server_side_apply(client, &object).await.map(|_version| true)
 }
 
 /// Applies labels and annotations to an object without an owner, such as a claim. Those that others added

@@ -174,9 +174,13 @@ pub struct ConfigMaps(pub Vec<Value>);
 
 impl ConfigMaps {
     /// The live and the template `ConfigMap` count even if their labels were removed.
+    pub(crate) fn observed_by_name(names: &Names) -> [String; 2] {
+        [names.live(), names.template()]
+    }
+
     async fn find(client: &Client, names: &Names) -> Result<Self, Error> {
         let mut all = Self(objects::list_owned(client, names, "v1", "ConfigMap").await?);
-        for name in [names.live(), names.template()] {
+        for name in Self::observed_by_name(names) {
             if all.get(&name).is_none() {
                 all.0.extend(config_map(client, &names.namespace, &name).await?);
             }

@@ -27,7 +27,6 @@ use thiserror::Error;
 use tokio::time::timeout;
 
 use self::step::StepOutcome;
-pub(crate) use self::supporting_objects::MONITOR;
 use crate::api_error::{self, describe};
 use crate::context::{self, Context};
 use crate::observe::{self, Snapshot};

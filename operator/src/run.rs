@@ -11,15 +11,13 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::select_all;
 use http::{HeaderValue, Method, Request, header};
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{ConfigMap, Pod, Service, ServiceAccount};
-use k8s_openapi::api::networking::v1::NetworkPolicy;
-use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::client::{Body, ClientBuilder};
 use kube::core::DeserializeGuard;
 use kube::runtime::controller::{self, Action, Controller};
 use kube::runtime::events::EventType;
-use kube::runtime::reflector::ObjectRef;
-use kube::runtime::watcher;
+use kube::runtime::reflector::{self, ObjectRef};
+use kube::runtime::{WatchStreamExt as _, watcher};
 use kube::{Api, Client, Config, Resource, ResourceExt as _};
 use kvs_operator_core::build;
 use kvs_operator_core::crd::KvsCluster;
@@ -31,6 +29,7 @@ use tokio_util::task::TaskTracker;
 use tower::service_fn;
 
 use crate::context::Context;
+use crate::inventory::KINDS;
 use crate::lease::{LEASE_DURATION, LeaderElection, RENEW_DEADLINE};
 use crate::lease_guard::LeaseGuard;
 use crate::metrics::Metrics;
@@ -141,17 +140,20 @@ fn controller(
     let client = &ctx.client;
     let ours = watcher::Config::default().labels("app.kubernetes.io/managed-by=kvs-operator");
     let clusters = api::<MaybeReadable<KvsCluster>>(client, namespace);
-    let controller = Controller::new(clusters, watcher::Config::default());
+    let (store, writer) = reflector::store();
+    // The managed fields of a cluster take more memory than all the rest, and nothing here reads them.
+    let changes = watcher(clusters, watcher::Config::default())
+        .modify(|cluster| cluster.meta_mut().managed_fields = None)
+        .reflect(writer);
+    let controller = Controller::for_stream(changes.applied_objects(), store);
     let lost = triggers::missing_identities(controller.store(), ctx.clone());
+    let supporting =
+        KINDS.map(|kind| triggers::supporting_objects(ctx, namespace, kind, ours.clone()).boxed());
     // Pods are mapped by label: their owner is the `StatefulSet`.
     controller
         .owns(api::<StatefulSet>(client, namespace), ours.clone())
-        .owns(api::<Service>(client, namespace), ours.clone())
         .owns(api::<ConfigMap>(client, namespace), ours.clone())
-        .owns(api::<ServiceAccount>(client, namespace), ours.clone())
-        .owns(api::<PodDisruptionBudget>(client, namespace), ours.clone())
-        .owns(api::<NetworkPolicy>(client, namespace), ours.clone())
-        .reconcile_on(triggers::service_monitors(client, namespace, ours.clone()))
+        .reconcile_on(select_all(supporting))
         .reconcile_on(lost)
         .with_config(controller::Config::default().concurrency(CONCURRENCY))
         .watches(api::<Pod>(client, namespace), ours, |pod: Pod| cluster_of(&pod))

@@ -3,39 +3,44 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::{Stream, StreamExt as _, stream};
+use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::DynamicObject;
+use kube::api::{DynamicObject, PartialObjectMeta};
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::runtime::{WatchStreamExt as _, watcher};
-use kube::{Api, Client, ResourceExt as _};
+use kube::{Api, ResourceExt as _};
 use kvs_operator_core::build::ResourceBuilder;
 use kvs_operator_core::crd::{KvsCluster, Mode};
 
 use crate::context::Context;
+use crate::inventory::Kind;
 use crate::objects;
-use crate::reconcile::MONITOR;
 use crate::run::MaybeReadable;
 
 /// Interval for checking hibernated clusters. A lost identity is reported within a minute.
 const INTERVAL: Duration = Duration::from_secs(45);
 
 pub(crate) type Trigger = ObjectRef<MaybeReadable<KvsCluster>>;
+type Metadata = PartialObjectMeta<DynamicObject>;
 
-/// Clusters whose `ServiceMonitor` changed. The kind may be installed later or never, so this watch retries
-/// by itself; an error in one of the controller's own watches would block them all.
-pub(crate) fn service_monitors(
-    client: &Client,
+/// Clusters whose supporting objects of a kind have changed. The watch also updates the inventory.
+///
+/// The kind `ServiceMonitor` may be installed later or never, so these watches retry by themselves; an error in one of the
+/// controller's own watches would block them all.
+pub(crate) fn supporting_objects(
+    ctx: &Context,
     namespace: &str,
+    kind: Kind,
     ours: watcher::Config,
 ) -> impl Stream<Item = Trigger> + Send + use<> {
-    let (version, kind) = MONITOR;
-    let touched = watcher(objects::api(client, namespace, version, kind), ours);
-    let touched = touched.default_backoff().touched_objects();
-    touched.filter_map(async |monitor| owner(&monitor.ok()?))
+    let api = objects::api_as::<Metadata>(&ctx.client, namespace, kind.0, kind.1);
+    let (inventory, namespace) = (ctx.inventory.clone(), namespace.to_owned());
+    let events = watcher(api, ours).default_backoff();
+    let recorded = events.inspect_ok(move |event| inventory.record(&namespace, kind, event));
+    recorded.touched_objects().filter_map(async |object| owner(&object.ok()?))
 }
 
-fn owner(object: &DynamicObject) -> Option<Trigger> {
+fn owner(object: &Metadata) -> Option<Trigger> {
     let (namespace, owners) = (object.namespace(), object.owner_references());
     owners.iter().find_map(|owner| ObjectRef::from_owner_ref(namespace.as_deref(), owner, ()))
 }
@@ -75,6 +80,7 @@ mod tests {
 
     use super::*;
     use crate::context::tests::{answer, test_context};
+    use crate::inventory::KINDS;
 
     fn cluster(name: &str, mode: &str) -> Value {
         json!({
@@ -145,7 +151,7 @@ mod tests {
                 Ok(answer(status, &found))
             }
         });
-        let watched = service_monitors(&ctx.client, "", watcher::Config::default());
+        let watched = supporting_objects(&ctx, "", KINDS[4], watcher::Config::default());
         let triggered = std::pin::pin!(watched).next().await;
         assert_eq!(triggered, Some(ObjectRef::new("db").within("a")));
     }

@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kube::Error;
-use kvs_operator_core::build::{ActiveTemplate, LiveConfig, keep_other_operators};
+use kube::{Error, ResourceExt as _};
+use kvs_operator_core::build::{ActiveTemplate, LiveConfig, hash, keep_other_operators};
 use kvs_operator_core::names::MANAGER;
 use kvs_operator_core::observed::ClusterFileState;
 use kvs_operator_core::plan::Plan;
@@ -14,18 +14,9 @@ use serde_json::{Value, json};
 use super::Reconciler;
 use super::step::is_transient;
 use crate::objects;
-use crate::observe::{self, Snapshot};
+use crate::observe::{self, ConfigMaps, Snapshot};
 use crate::steps::{self, StepError};
 
-/// Kinds to apply, beside `StatefulSet` and `ConfigMap`.
-const KINDS: &[(&str, &str)] = &[
-    ("v1", "Service"),
-    ("v1", "ServiceAccount"),
-    ("policy/v1", "PodDisruptionBudget"),
-    ("networking.k8s.io/v1", "NetworkPolicy"),
-];
-/// Applied if the API server has the kind.
-pub(crate) const MONITOR: (&str, &str) = ("monitoring.coreos.com/v1", "ServiceMonitor");
 const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 
 /// Errors of applying supporting objects.
@@ -99,60 +90,95 @@ impl Reconciler<'_> {
         }
         self.apply_metadata(snapshot, &mut outcome).await?;
         let Some(active) = active else { return Ok(outcome) };
-        let mut wanted = self.wanted(snapshot, active, plan);
+        let all = self.wanted(snapshot, active, plan);
+        let names: BTreeSet<(String, String)> = all.iter().map(identify).collect();
         let mut known = snapshot.config_maps.0.clone();
-        let monitor = self.builder.environment.monitors.then_some(MONITOR);
-        for (version, kind) in KINDS.iter().copied().chain(monitor) {
-            match objects::list_owned(client, &self.builder.names, version, kind).await {
-                Ok(found) => known.extend(found),
-                Err(error) => {
-                    // The existing objects are unknown, so they are left alone.
-                    wanted.retain(|object| object["kind"] != kind);
-                    let which = ("every".to_owned(), kind.to_owned());
-                    outcome.record_failure(&which, error.into())?;
-                    if snapshot.set.is_none() {
-                        outcome.block_pods(&which);
-                    }
-                }
+        let mut wanted = Vec::new();
+        for (hash, object) in all.into_iter().map(|object| (hash(&object), object)) {
+            if !self.ctx.inventory.is_up_to_date(&object, &hash)
+                && self.may_write(&object, snapshot, &mut known, &mut outcome).await?
+            {
+                wanted.push((hash, object));
             }
         }
-        let names: BTreeSet<(String, String)> = wanted.iter().map(identify).collect();
-        let mut theirs = Vec::new();
-        for object in &wanted {
-            if find(&known, object).is_none() {
-                // Its labels may have been removed.
-                known.extend(objects::find_by_name(client, object).await?);
-            }
-            match self.check_owner(find(&known, object)) {
-                Err(taken) if snapshot.set.is_some() => {
-                    let which = identify(object);
-                    outcome.record_failure(&which, taken)?;
-                    if self.is_needed(object, None, snapshot) {
-                        outcome.block_pods(&which);
-                    }
-                    theirs.push(which);
-                }
-                checked => checked?,
-            }
-        }
-        wanted.retain(|object| !theirs.contains(&identify(object)));
-        if wanted.iter().filter_map(|object| find(&known, object)).any(|live| !self.owns(live)) {
+        if wanted.iter().filter_map(|(_, one)| find(&known, one)).any(|live| !self.owns(live)) {
             objects::check_may_adopt(client, self.cluster).await?;
         }
-        for mut object in wanted {
+        for (hash, mut object) in wanted {
             let live = find(&known, &object);
             if let Some(live) = live.filter(|_| object["kind"] == "NetworkPolicy") {
                 keep_other_operators(&mut object, live);
             }
-            let (which, needed) = (identify(&object), self.is_needed(&object, live, snapshot));
-            if let Err(error) = objects::apply(client, object, live).await {
-                outcome.record_failure(&which, error.into())?;
-                if needed {
-                    outcome.block_pods(&which);
+            match objects::apply(client, object.clone(), live).await {
+                Ok(Some(version)) => self.ctx.inventory.confirm(&object, version, hash),
+                Ok(None) => {}
+                Err(error) => {
+                    let which = identify(&object);
+                    outcome.record_failure(&which, error.into())?;
+                    if self.is_needed(&object, live, snapshot) {
+                        outcome.block_pods(&which);
+                    }
                 }
             }
         }
-        for object in known.iter().filter(|one| !names.contains(&identify(one))) {
+        self.delete_unwanted(snapshot, &names, &mut outcome).await?;
+        Ok(outcome)
+    }
+
+    /// Reads the existing object with the kind and name of a wanted one into `known`. It must not be written if it cannot be
+    /// read, or belongs to something else.
+    async fn may_write(
+        &self,
+        object: &Value,
+        snapshot: &Snapshot,
+        known: &mut Vec<Value>,
+        outcome: &mut ApplyOutcome,
+    ) -> Result<bool, StepError> {
+        let (which, is_new) = (identify(object), snapshot.set.is_none());
+        let observed = ConfigMaps::observed_by_name(&self.builder.names);
+        let is_observed = which.0 == "ConfigMap" && observed.contains(&which.1);
+        if !is_observed && find(known, object).is_none() {
+            match objects::find_by_name(&self.ctx.client, object).await {
+                Ok(found) => known.extend(found),
+                Err(error) => {
+                    outcome.record_failure(&which, error.into())?;
+                    if is_new {
+                        outcome.block_pods(&which);
+                    }
+                    return Ok(false);
+                }
+            }
+        }
+        match self.check_owner(find(known, object)) {
+            Err(taken) if !is_new => {
+                outcome.record_failure(&which, taken)?;
+                if self.is_needed(object, None, snapshot) {
+                    outcome.block_pods(&which);
+                }
+                Ok(false)
+            }
+            checked => checked.map(|()| true),
+        }
+    }
+
+    /// Deletes the objects that the operator has created for this cluster, unless they are wanted or in use.
+    async fn delete_unwanted(
+        &self,
+        snapshot: &Snapshot,
+        wanted: &BTreeSet<(String, String)>,
+        outcome: &mut ApplyOutcome,
+    ) -> Result<(), StepError> {
+        let (client, uid) = (&self.ctx.client, self.cluster.uid().unwrap_or_default());
+        let is_unwanted = |object: &&Value| !wanted.contains(&identify(object));
+        let mut unwanted =
+            Vec::from_iter(snapshot.config_maps.0.iter().filter(is_unwanted).cloned());
+        for listed in self.ctx.inventory.owned_by(&uid).iter().filter(is_unwanted) {
+            match objects::find_by_name(client, listed).await {
+                Ok(found) => unwanted.extend(found),
+                Err(error) => outcome.record_failure(&identify(listed), error.into())?,
+            }
+        }
+        for object in &unwanted {
             if self.has_created(object)
                 && !is_used(object, snapshot)
                 && let Err(error) = objects::delete(client, object).await
@@ -160,7 +186,7 @@ impl Reconciler<'_> {
                 outcome.record_failure(&identify(object), error.into())?;
             }
         }
-        Ok(outcome)
+        Ok(())
     }
 
     /// Applies labels and annotations to objects without an owner: claims and the Secret with the cluster

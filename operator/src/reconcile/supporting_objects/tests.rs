@@ -1,15 +1,18 @@
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, mpsc};
 
 use http::{Method, Request, StatusCode};
+use k8s_openapi::api::core::v1::Service;
 use kube::client::Body;
+use kube::runtime::watcher::Event;
 use kvs_operator_core::crd::KvsCluster;
 use kvs_operator_core::observed::ObservedState;
 
 use super::*;
+use crate::context::Context;
 use crate::context::tests::{answer, test_context};
-use crate::observe::ConfigMaps;
+use crate::inventory::KINDS;
 
 /// The garbage collector removes the owners while a reconciliation is under way. Restoring them would delete the objects.
 #[tokio::test]
@@ -42,33 +45,80 @@ async fn writes(orphan: &'static str, clusters: Value) -> bool {
         };
         std::future::ready(Ok(answer(StatusCode::OK, &json!({ "metadata": {}, "items": items }))))
     });
-    let retain = if orphan == "Secret" { "Delete" } else { "Retain" };
-    let cluster: KvsCluster = serde_json::from_value(json!({
+    let cluster = cluster(if orphan == "Secret" { "Delete" } else { "Retain" });
+    let snapshot = Snapshot {
+        set: (orphan == "StatefulSet").then(|| serde_json::from_value(object.clone()).unwrap()),
+        identity_secret: (orphan == "Secret")
+            .then(|| serde_json::from_value(object["metadata"].clone()).unwrap()),
+        ..new_cluster()
+    };
+    let result = apply(&ctx, &cluster, &snapshot).await;
+    assert!(result.as_ref().err().is_none_or(is_transient), "{result:?}");
+    has_written.load(Ordering::Relaxed)
+}
+
+#[tokio::test]
+async fn only_objects_that_have_changed_are_read_again() {
+    let (sender, requests) = mpsc::channel();
+    let ctx = test_context(move |request: Request<Body>| {
+        sender.send(format!("{} {}", request.method(), request.uri().path())).unwrap();
+        let body = json!({ "metadata": { "resourceVersion": "1" }, "items": [] });
+        std::future::ready(Ok(answer(StatusCode::OK, &body)))
+    });
+    let requests_for_services = async || {
+        apply(&ctx, &cluster("Retain"), &new_cluster()).await.unwrap();
+        Vec::from_iter(requests.try_iter().filter(|request| request.contains("/services")))
+    };
+    let watch = |name: &str, version: &str| {
+        let metadata = json!({ "name": name, "namespace": "a", "resourceVersion": version });
+        let service: Service = serde_json::from_value(json!({ "metadata": metadata })).unwrap();
+        ctx.inventory.record("", KINDS[0], &Event::Apply(service));
+    };
+    assert_eq!(requests_for_services().await.len(), 4);
+    watch("db", "1");
+    watch("db-peers", "1");
+    assert_eq!(requests_for_services().await, [""; 0]);
+    watch("db", "2");
+    assert_eq!(
+        requests_for_services().await,
+        ["GET /api/v1/namespaces/a/services", "PATCH /api/v1/namespaces/a/services/db"]
+    );
+}
+
+fn cluster(retain: &str) -> KvsCluster {
+    serde_json::from_value(json!({
         "metadata": { "name": "db", "namespace": "a", "uid": "1" },
         "spec": { "storage": { "size": "1Gi", "retain": retain } },
     }))
-    .unwrap();
-    let snapshot = Snapshot {
+    .unwrap()
+}
+
+/// What is observed of a cluster that has only its cluster file.
+fn new_cluster() -> Snapshot {
+    Snapshot {
         observed: ObservedState {
             cluster_file: ClusterFileState::Present,
             ..ObservedState::default()
         },
         addresses: BTreeMap::new(),
         nodes: None,
-        set: (orphan == "StatefulSet").then(|| serde_json::from_value(object.clone()).unwrap()),
+        set: None,
         pods: Vec::new(),
         config_maps: ConfigMaps(Vec::new()),
-        identity_secret: (orphan == "Secret")
-            .then(|| serde_json::from_value(object["metadata"].clone()).unwrap()),
+        identity_secret: None,
         claims: Vec::new(),
         invitation_problem: None,
         backup_claim_problem: None,
-    };
+    }
+}
+
+async fn apply(
+    ctx: &Context,
+    cluster: &KvsCluster,
+    snapshot: &Snapshot,
+) -> Result<ApplyOutcome, StepError> {
     let environment = ctx.environment();
-    let reconciler = Reconciler::new(&cluster, &ctx, &environment);
-    let (active, _) = reconciler.active_template(&snapshot);
-    let result =
-        reconciler.apply_supporting_objects(&snapshot, active.as_ref(), &Plan::default()).await;
-    assert!(result.as_ref().err().is_none_or(is_transient), "{result:?}");
-    has_written.load(Ordering::Relaxed)
+    let reconciler = Reconciler::new(cluster, ctx, &environment);
+    let (active, _) = reconciler.active_template(snapshot);
+    reconciler.apply_supporting_objects(snapshot, active.as_ref(), &Plan::default()).await
 }
