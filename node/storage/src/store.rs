@@ -26,8 +26,7 @@ use thiserror::Error;
 
 pub use batch::delete_range;
 pub use batch::{Batch, Change};
-pub use disk_space::DiskSpace;
-pub use disk_space::free_space;
+pub use disk_space::{DiskSpace, free_inodes, free_space};
 #[cfg(any(test, feature = "testing"))]
 pub use faulty::FaultyStore;
 pub use memory::{MemoryStore, Replaced};

@@ -3,13 +3,15 @@
 //!
 //! Time is counted in checks, so neither a change of the clock nor a suspended process looks like a hung disk.
 
+use std::ops::ControlFlow::{self, Break, Continue};
+use std::path::Path;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use kvs_core::engine::DiskFault;
-use kvs_storage::store::Store;
+use kvs_storage::store::{Store, free_inodes};
 use kvs_system::time::monotonic;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -23,6 +25,8 @@ const HUNG_AFTER: u32 = 40;
 const RECOVERED_AFTER: u32 = 12;
 /// How many checks the store has to resume by itself once there is space again, which take 20 seconds.
 const RESUMED_WITHIN: u32 = 80;
+/// Opening the store creates some files, and fails without inodes for them.
+const INODES_TO_REOPEN: u64 = 64;
 /// If the writer takes this long to answer, test writes show whether that is due to the disk.
 const SUSPICIOUS_DELAY: Duration = Duration::from_millis(50);
 const SLOW_WRITE: Duration = Duration::from_millis(250);
@@ -69,9 +73,42 @@ enum Finding {
     State(Option<DiskFault>),
     /// The store accepts no writes after an error, but the disk does.
     NeedsReopening,
-    /// The store still reports a lack of space, but the disk has some. It never resumes if it could not create a log
-    /// file, as happens without free inodes.
-    NotResumed,
+    /// The store reports a lack of space, and the disk has no free inodes.
+    OutOfInodes,
+    /// The store still reports a lack of space, but the disk has some.
+    NotResumed {
+        free_inodes: Option<u64>,
+    },
+}
+
+/// Decides when the store is reopened. It resumes by itself after a lack of bytes, but never if it could not create a log
+/// file, as happens without free inodes.
+#[derive(Default)]
+struct Recovery {
+    waited: u32,
+    lacked_inodes: bool,
+}
+
+impl Recovery {
+    /// Continues with the fault of the disk, or breaks if the store has to be reopened.
+    fn record(&mut self, finding: &Finding) -> ControlFlow<(), Option<DiskFault>> {
+        match *finding {
+            Finding::NeedsReopening => return Break(()),
+            Finding::State(found) => {
+                *self = Self::default();
+                return Continue(found);
+            }
+            Finding::OutOfInodes => *self = Self { waited: 0, lacked_inodes: true },
+            Finding::NotResumed { free_inodes } => {
+                self.waited += 1;
+                let has_inodes_again = self.lacked_inodes && free_inodes >= Some(INODES_TO_REOPEN);
+                if has_inodes_again || self.waited >= RESUMED_WITHIN {
+                    return Break(());
+                }
+            }
+        }
+        Continue(Some(DiskFault::Full))
+    }
 }
 
 impl Database {
@@ -97,15 +134,8 @@ impl Database {
 /// A failed store is reopened, by a restart within the process, only once the disk accepts writes. Until then it can be
 /// read, whereas opening it would fail.
 pub(super) async fn run(database: Arc<Database>) {
-    let mut waited = 0;
-    loop {
-        let finding = timed_check(&database).await;
-        waited = if matches!(finding, Finding::NotResumed) { waited + 1 } else { 0 };
-        let found = match finding {
-            Finding::State(found) => found,
-            Finding::NotResumed if waited < RESUMED_WITHIN => Some(DiskFault::Full),
-            Finding::NotResumed | Finding::NeedsReopening => break,
-        };
+    let mut recovery = Recovery::default();
+    while let Continue(found) = recovery.record(&timed_check(&database).await) {
         database.record_disk(found);
         if database.lifecycle().pause(CHECK_INTERVAL).await.is_none() {
             return;
@@ -142,8 +172,8 @@ async fn check(database: &Database, was_hung: bool) -> Finding {
     if now >= disk.next_test && (disk.slow_tests > 0 || now >= began + SUSPICIOUS_DELAY) {
         test_speed(database).await;
     }
-    let store = database.store.clone();
-    let examining = kvs_system::task::spawn_blocking(move || examine(&*store, was_hung));
+    let (store, folder) = (database.store.clone(), database.settings().data_dir.clone());
+    let examining = kvs_system::task::spawn_blocking(move || examine(&*store, &folder, was_hung));
     // A panic was logged, and is no sign of a broken disk.
     examining.await.unwrap_or(Finding::State(None))
 }
@@ -164,7 +194,7 @@ async fn test_speed(database: &Database) {
 }
 
 /// A disk that is not in use because of a fault is tested with a write.
-fn examine(store: &dyn Store, was_hung: bool) -> Finding {
+fn examine(store: &dyn Store, folder: &Path, was_hung: bool) -> Finding {
     store.check_health();
     let has_failed = store.has_failed();
     let refuses_writes = (has_failed || was_hung) && store.probe_disk().is_err();
@@ -173,7 +203,11 @@ fn examine(store: &dyn Store, was_hung: bool) -> Finding {
     match (has_failed, refuses_writes) {
         (true, false) => Finding::NeedsReopening,
         (true, true) => Finding::State(Some(DiskFault::Failing)),
-        (false, _) if is_full && !is_low && store.probe_disk().is_ok() => Finding::NotResumed,
+        (false, _) if is_full && !is_low => match (store.probe_disk(), free_inodes(folder)) {
+            (Ok(()), free_inodes) => Finding::NotResumed { free_inodes },
+            (Err(_), Some(0)) => Finding::OutOfInodes,
+            (Err(_), _) => Finding::State(Some(DiskFault::Full)),
+        },
         (false, _) if is_full => Finding::State(Some(DiskFault::Full)),
         (false, _) => Finding::State(store.damage().map(|_| DiskFault::Damaged)),
     }
@@ -194,5 +228,21 @@ mod tests {
         assert_eq!(changes(None, RECOVERED_AFTER - 1), 0);
         assert_eq!(changes(None, 1), 1);
         assert_eq!(disk.fault, None);
+    }
+
+    #[test]
+    fn the_store_is_reopened_at_once_only_after_a_lack_of_inodes_has_ended() {
+        let checks_until_reopened = |before: &[Finding], inodes| {
+            let mut recovery = Recovery::default();
+            assert!(before.iter().all(|finding| recovery.record(finding).is_continue()));
+            let stuck = Finding::NotResumed { free_inodes: Some(inodes) };
+            (1..=RESUMED_WITHIN).find(|_| recovery.record(&stuck).is_break()).unwrap()
+        };
+        let full = || Finding::State(Some(DiskFault::Full));
+        assert_eq!(checks_until_reopened(&[full(), Finding::OutOfInodes], 1_000), 1);
+        assert_eq!(checks_until_reopened(&[Finding::OutOfInodes], 1), RESUMED_WITHIN);
+        assert_eq!(checks_until_reopened(&[full()], 1_000), RESUMED_WITHIN);
+        let resumed = [Finding::OutOfInodes, Finding::State(None), full()];
+        assert_eq!(checks_until_reopened(&resumed, 1_000), RESUMED_WITHIN);
     }
 }

@@ -56,6 +56,13 @@ pub fn free_space(directory: &Path) -> io::Result<u64> {
     Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
 }
 
+/// How many more files a process without privileges can create on the disk of a directory. `None` if that is unknown, as on
+/// file systems without a fixed number of inodes.
+pub fn free_inodes(directory: &Path) -> Option<u64> {
+    let stat = rustix::fs::statvfs(directory).ok()?;
+    (stat.f_files > 0).then_some(stat.f_favail)
+}
+
 /// The system reports a lack of inodes like a lack of bytes.
 pub(super) fn describe_free(bytes: u64) -> String {
     match bytes {
