@@ -99,6 +99,7 @@ impl RegistryError {
 /// The files of all instances of a user.
 #[derive(Clone, Debug)]
 pub struct Registry {
+    home: PathBuf,
     pids: PathBuf,
     logs: PathBuf,
 }
@@ -107,14 +108,14 @@ impl Registry {
     /// Nodes in the background.
     pub fn below(home: &Path) -> Self {
         let root = home.join(".kvs");
-        Self { pids: root.join("pids"), logs: root.join("logs") }
+        Self { home: home.to_owned(), pids: root.join("pids"), logs: root.join("logs") }
     }
 
     /// Nodes in the foreground, named by their pids. Client commands find them here; they are not started or stopped by
     /// name.
     pub fn foreground(home: &Path) -> Self {
         let root = home.join(".kvs").join("foreground");
-        Self { pids: root.clone(), logs: root }
+        Self { home: home.to_owned(), pids: root.clone(), logs: root }
     }
 
     /// The file with the pid, which the instance locks.

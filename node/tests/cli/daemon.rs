@@ -70,6 +70,19 @@ fn a_killed_process_is_reported_as_not_running_and_cleaned_up() {
 }
 
 #[test]
+fn a_node_is_found_again_after_its_pid_file_was_deleted() {
+    let machine = Machine::new();
+    let address = machine.start("node1");
+    for deleted in ["node1.pid", "node1.json"] {
+        std::fs::remove_file(machine.path("home/.kvs/pids").join(deleted)).unwrap();
+        wait::block_until("the node is listed with its address", || {
+            machine.run(["status"]).contains(&address)
+        });
+    }
+    machine.run(["stop", "node1"]);
+}
+
+#[test]
 fn a_node_starts_again_after_it_was_killed() {
     let machine = Machine::new();
     machine.start("node1");

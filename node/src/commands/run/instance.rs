@@ -1,8 +1,11 @@
 //! The entry of this process in the registry of nodes, with which other commands find it.
 
+use std::convert::Infallible;
+use std::future::pending;
 use std::io;
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use kvs_cli::format::shell_word;
 use kvs_cli::{CommandResult, Failure, background, local_nodes, output};
@@ -17,6 +20,8 @@ use kvs_system::listener::BindError;
 use kvs_system::logging::{Destination, LogFile};
 
 use super::greeting::{self, Greeting};
+
+const RESTORE_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct Instance {
@@ -114,7 +119,7 @@ impl Instance {
         node: &Node,
     ) -> CommandResult {
         let record = self.record(&greeting.url, settings, node);
-        let (Some(background), Some(lock)) = (&self.background, &self.lock) else {
+        let (Some(background), Some(lock)) = (&self.background, &mut self.lock) else {
             return self.announce_foreground(greeting, &record);
         };
         lock.publish(&record)?;
@@ -175,9 +180,20 @@ impl Instance {
         let registry = Registry::foreground(home);
         remove_crashed(&registry);
         let name = InstanceName::of(Path::new(&std::process::id().to_string()))?;
-        let lock = InstanceLock::acquire(&registry, &name)?;
+        let mut lock = InstanceLock::acquire(&registry, &name)?;
         lock.publish(record)?;
         Ok(lock)
+    }
+
+    /// Restores the entry whenever someone deletes it, since `kvs stop` could not find the node otherwise.
+    pub(super) async fn stay_registered(&mut self) -> Infallible {
+        let Some(lock) = &mut self.lock else { return pending().await };
+        loop {
+            tokio::time::sleep(RESTORE_INTERVAL).await;
+            if let Err(error) = lock.restore() {
+                tracing::debug!(?error, "cannot restore the pid file");
+            }
+        }
     }
 
     /// Removes the entry. Without this call, the instance counts as crashed.

@@ -77,8 +77,18 @@ pub(super) async fn run(
         let serving =
             node.database().lifecycle().spawn(server.serve(node.clone(), shutdown.clone()));
         let end = serve(&node, serving, &shutdown, signals.handle(&mut reload, &node));
-        let greeted = greet(&node, url, &settings, instance);
-        let ended = greet_and_serve(&mut has_greeted, greeted, end).await;
+        // The node greets only once, and while it serves: it may have to handle signals or restart before it is ready.
+        let announced = async {
+            if !has_greeted {
+                greet(&node, url, &settings, instance).await?;
+                has_greeted = true;
+            }
+            Ok::<_, Failure>(instance.stay_registered().await)
+        };
+        let ended = tokio::select! {
+            ended = end => Ok(ended),
+            Err(failure) = announced => Err(failure),
+        };
         shutdown.cancel();
         stop(running).await?;
         match ended? {
@@ -122,23 +132,6 @@ async fn stop(running: Running) -> CommandResult {
     running.stop().await?;
     tracing::info!("stopped");
     Ok(())
-}
-
-/// Greets only once, and while the node serves: it may have to handle signals or restart before it is ready.
-async fn greet_and_serve(
-    has_greeted: &mut bool,
-    greeted: impl Future<Output = CommandResult>,
-    end: impl Future<Output = Ended>,
-) -> Result<Ended, Failure> {
-    tokio::pin!(end);
-    if !*has_greeted {
-        tokio::select! {
-            ended = &mut end => return Ok(ended),
-            result = greeted => result?,
-        }
-        *has_greeted = true;
-    }
-    Ok(end.await)
 }
 
 async fn greet(

@@ -19,7 +19,8 @@ use crate::draft::{self, SHARED, Survives};
 pub struct InstanceLock {
     registry: Registry,
     name: InstanceName,
-    _file: File,
+    file: File,
+    published: Option<InstanceRecord>,
 }
 
 #[derive(Debug, Error)]
@@ -47,7 +48,7 @@ impl InstanceLock {
         };
         file.set_len(0).map_err(failed())?;
         writeln!(file, "{}", std::process::id()).map_err(failed())?;
-        Ok(Self { registry: registry.clone(), name: name.clone(), _file: file })
+        Ok(Self { registry: registry.clone(), name: name.clone(), file, published: None })
     }
 
     /// The locked file. This process must not open it.
@@ -56,7 +57,22 @@ impl InstanceLock {
     }
 
     /// Tells other processes of this user that the instance is ready.
-    pub fn publish(&self, record: &InstanceRecord) -> Result<(), RegistryError> {
+    pub fn publish(&mut self, record: &InstanceRecord) -> Result<(), RegistryError> {
+        self.published = Some(record.clone());
+        self.write(record)
+    }
+
+    /// Creates the files of the instance again if someone has deleted them. A deleted home folder stays deleted.
+    pub fn restore(&mut self) -> Result<(), LockError> {
+        if !is_at(&self.file, &self.pid_file()) && self.registry.home.is_dir() {
+            self.file = Self::acquire(&self.registry, &self.name)?.file;
+        } else if self.registry.record_file(&self.name).exists() {
+            return Ok(());
+        }
+        Ok(self.published.iter().try_for_each(|record| self.write(record))?)
+    }
+
+    fn write(&self, record: &InstanceRecord) -> Result<(), RegistryError> {
         let path = self.registry.record_file(&self.name);
         let failed = || RegistryError::new("write", &path);
         let text = serde_json::to_vec(record).map_err(io::Error::from).map_err(failed())?;

@@ -47,7 +47,7 @@ fn an_instance_without_a_lock_has_crashed_until_its_files_are_removed() {
 fn a_released_lock_leaves_no_files() {
     let home = tempfile::tempdir().unwrap();
     let (registry, name) = (Registry::below(home.path()), name("node1"));
-    let lock = InstanceLock::acquire(&registry, &name).unwrap();
+    let mut lock = InstanceLock::acquire(&registry, &name).unwrap();
     let record = InstanceRecord {
         config: "/a/node1.yaml".into(),
         data_dir: "/a/data".into(),
@@ -59,4 +59,17 @@ fn a_released_lock_leaves_no_files() {
     lock.release().unwrap();
     assert!(registry.names().unwrap().is_empty());
     assert!(!registry.record_file(&name).exists());
+}
+
+#[test]
+fn deleted_files_are_restored_unless_the_home_folder_is_gone() {
+    let home = tempfile::tempdir().unwrap();
+    let (registry, name) = (Registry::below(home.path()), name("node1"));
+    let mut lock = InstanceLock::acquire(&registry, &name).unwrap();
+    std::fs::remove_dir_all(home.path().join(".kvs")).unwrap();
+    lock.restore().unwrap();
+    assert_eq!(registry.names().unwrap(), std::slice::from_ref(&name));
+    std::fs::remove_dir_all(home.path()).unwrap();
+    let _failed = lock.restore();
+    assert!(!home.path().exists());
 }
