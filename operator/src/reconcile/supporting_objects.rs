@@ -170,8 +170,8 @@ impl Reconciler<'_> {
     ) -> Result<(), StepError> {
         let (client, uid) = (&self.ctx.client, self.cluster.uid().unwrap_or_default());
         let is_unwanted = |object: &&Value| !wanted.contains(&identify(object));
-        let mut unwanted =
-            Vec::from_iter(snapshot.config_maps.0.iter().filter(is_unwanted).cloned());
+        let mut unwanted: Vec<Value> =
+            snapshot.config_maps.0.iter().filter(is_unwanted).cloned().collect();
         for listed in self.ctx.inventory.owned_by(&uid).iter().filter(is_unwanted) {
             match objects::find_by_name(client, listed).await {
                 Ok(found) => unwanted.extend(found),

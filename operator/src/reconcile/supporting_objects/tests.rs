@@ -67,7 +67,7 @@ async fn only_objects_that_have_changed_are_read_again() {
     });
     let requests_for_services = async || {
         apply(&ctx, &cluster("Retain"), &new_cluster()).await.unwrap();
-        Vec::from_iter(requests.try_iter().filter(|request| request.contains("/services")))
+        requests.try_iter().filter(|request| request.contains("/services")).collect::<Vec<_>>()
     };
     let watch = |name: &str, version: &str| {
         let metadata = json!({ "name": name, "namespace": "a", "resourceVersion": version });
