@@ -121,6 +121,7 @@ test-system: ## run the tests that need root or a server: partitions, full disks
 	@source scripts/lib.bash; use_sops; use_helm4; last=$$(scripts/released-program); older=$$(scripts/released-program 0.2); \
 	  KVS_RELEASED=$$last KVS_RELEASED_0_2=$$older e2e/interop/with-s3 moto $(TEST) --no-fail-fast --tests -- --ignored
 	@e2e/interop/gnu-ld
+	@e2e/interop/one-allocator
 
 test-docs: ## build the manual's site, and run its commands and example programs
 	@scripts/setup clients manual browser

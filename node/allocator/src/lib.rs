@@ -49,8 +49,10 @@ pub fn share_pages() {
 
 /// With the GNU C library, RocksDB does not use mimalloc. That library raises the size from which it returns blocks whenever
 /// a large one is freed, as when a store is closed. This sets it back to its first value.
+///
+/// In the program of a release, mimalloc replaces that allocator. Naming `mallopt` there would link both, which fails.
 pub fn return_large_blocks() {
-    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    #[cfg(all(target_os = "linux", target_env = "gnu", not(static_program)))]
     {
         use std::ffi::c_int;
 
@@ -81,6 +83,7 @@ mod tests {
         assert_eq!(values(), [1_000, 10_000, 0, 2]);
         return_memory_at_once();
         share_pages();
+        return_large_blocks();
         assert_eq!(values(), [0, 100, 1, 0]);
     }
 }
