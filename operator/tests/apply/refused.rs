@@ -75,7 +75,7 @@ async fn unlistable_kind_blocks_no_change() {
     settle(&server).await;
     assert_eq!(image(&server), "kvs:2");
     let told = degraded(&server)["message"].to_string();
-    assert!(told.contains("every NetworkPolicy: no right"), "{told}");
+    assert!(told.contains("NetworkPolicy db: no right"), "{told}");
 }
 
 #[tokio::test]
