@@ -127,6 +127,10 @@ conda_tool() {
   printf '%s\n' "$folder/bin/$1"
 }
 
+# packaged_cargo_tool NAME VERSION: the same as cargo_tool, for a tool that conda-forge has. Installing it from there takes
+# seconds, and building it takes minutes.
+packaged_cargo_tool() { if command -v micromamba >/dev/null; then conda_tool "$1" "$1=$2"; else cargo_tool "$@"; fi; }
+
 # Adds `sops` and `age` to the PATH. Debian lacks the first, and its `age` has no post-quantum keys.
 use_sops() {
   local program
