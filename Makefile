@@ -112,7 +112,8 @@ manifests: setup ## write the generated files: the OpenAPI document, reference p
 
 ##@ Test more (these install what they need, and most need root)
 
-test-all: test test-cluster lint test-system test-docs test-clients test-packages test-interfaces test-console test-interop test-fuzz test-bench charts deny e2e-gate test-release ## run the linters and all tests except the long runs, which needs root
+test-all: ## run the linters and all tests except the long runs, which needs root
+	@scripts/test-all
 
 test-system: ## run the tests that need root or a server: partitions, full disks, S3, SOPS, Helm, Lua, the rolling upgrade
 	@scripts/setup system
@@ -160,6 +161,9 @@ test-interop: demo ## test with Consul's clients, four proxies, a second S3 serv
 	@e2e/interop/systemd
 	@SEED=1 e2e/interop/schemathesis/run
 
+fuzzers: setup
+	@node/fuzz/run build
+
 test-fuzz: setup ## run each fuzz target on its corpus, and for 10 seconds on new inputs
 	@node/fuzz/run 10
 	@scripts/clients fuzz 10
@@ -174,17 +178,20 @@ charts: ## check charts and alerts with Helm, promtool, kube-linter and kube-sco
 	@scripts/charts
 
 deny: ## check the licences, sources and duplicates of dependencies
-	@source scripts/lib.bash; "$$(cargo_tool cargo-deny 0.19.0)" check bans licenses sources
+	@source scripts/lib.bash; "$$(packaged_cargo_tool cargo-deny 0.19.0)" check bans licenses sources
 
 e2e-gate: ## run the short scenarios on a real Kubernetes cluster
 	@$(E2E) --gate
 
+test-release quick-programs: export DIST := $(CURDIR)/dist/quick
+test-release quick-programs: export PROFILE := quick
+
 # The scenarios with PROFILE=quick build the same four programs. With fewer, cargo would select other features and build them again.
-# The registry has a capital letter, as in the release workflow of an owner with such a name.
-test-release: export DIST := $(CURDIR)/dist/quick
-test-release: export PROFILE := quick
-test-release: ## build a release, install it on a bare Debian, and publish it to a local registry
+quick-programs:
 	@scripts/dist kvs kvs-operator kubectl-kvs kvs-e2e
+
+# The registry has a capital letter, as in the release workflow of an owner with such a name.
+test-release: quick-programs ## build a release, install it on a bare Debian, and publish it to a local registry
 	@BUILT=1 REGISTRY=localhost/Kalzu scripts/release
 	@e2e/interop/package
 	@scripts/publish --try

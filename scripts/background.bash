@@ -31,8 +31,8 @@ in_background() { # name command…
   set +m
 }
 
-# Waits for the commands in the background, and prints their output. Ends the script if any command has failed.
-finish_all() {
+# Waits for the commands in the background, and prints their output.
+wait_for_background() {
   local group
   for group in "${!running[@]}"; do
     say "Waiting for: ${running[group]}"
@@ -40,5 +40,10 @@ finish_all() {
     cat "$logs/${running[group]}"
     unset 'running[group]'
   done
+}
+
+# Does the same, and then ends the script if any command has failed.
+finish_all() {
+  wait_for_background
   ((${#failed[@]} == 0)) || die "these parts failed, see above:$(printf '\n  %s' "${failed[@]}")"
 }
