@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
 use foldhash::HashMap;
 use kvs_core::quota::{Limit, QuotaRule, Usage, unsigned};
 use kvs_core::rules::{self, RuleKind};
-use kvs_core::{Key, Kind, Prefix, UnixMillis, Version};
+use kvs_core::{Key, Kind, Prefix, UnixMillis, Version, VersionId};
 use kvs_system::format::size;
 use smallvec::SmallVec;
 
@@ -41,7 +41,9 @@ struct Account {
     rule: QuotaRule,
     /// Until the prefix is counted, only what has changed.
     used: Usage,
-    /// For writes that were admitted, and have not ended.
+    /// For writes that were admitted, and are neither committed nor given up.
+    reservations: HashMap<VersionId, Usage>,
+    /// The sum of these.
     reserved: Usage,
     is_counted: bool,
     /// Values that expire later count as keys. No commit marks an expiry, so only another count moves this.
@@ -49,9 +51,9 @@ struct Account {
     next_expiry: Option<UnixMillis>,
 }
 
-/// Keeps other writes from the room that one was admitted to, until it is dropped.
+/// Keeps other writes from the room that one was admitted to, until that write is committed or this is dropped.
 #[derive(Debug)]
-pub struct Reservation(Arc<Quota>, Usage);
+pub struct Reservation(Arc<Quota>, VersionId);
 
 /// The use of one limit of a prefix.
 #[derive(Clone, Debug)]
@@ -158,6 +160,7 @@ impl Quota {
     /// `deleted` are keys with a value that the same commit deletes.
     pub fn reserve(
         self: Arc<Self>,
+        version: VersionId,
         growth: Usage,
         deleted: &[Key],
     ) -> Result<Reservation, Exceeded> {
@@ -174,15 +177,23 @@ impl Quota {
             return Err(Exceeded { level, wanted: taken - account.used });
         }
         account.reserved += growth;
+        *account.reservations.entry(version).or_default() += growth;
         drop(account);
-        Ok(Reservation(self, growth))
+        Ok(Reservation(self, version))
+    }
+}
+
+impl Account {
+    fn release(&mut self, version: VersionId) {
+        if let Some(growth) = self.reservations.remove(&version) {
+            self.reserved = self.reserved - growth;
+        }
     }
 }
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        let mut account = lock(&self.0.account);
-        account.reserved = account.reserved - self.1;
+        lock(&self.0.account).release(self.1);
     }
 }
 

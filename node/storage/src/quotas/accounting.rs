@@ -1,24 +1,28 @@
 //! Keeps the use of each quota equal to the rows of its prefix.
 
+use std::sync::Arc;
+
 use kvs_core::quota::Usage;
-use kvs_core::{Prefix, UnixMillis};
+use kvs_core::{Prefix, UnixMillis, VersionId};
 use smallvec::SmallVec;
 use tokio_util::sync::CancellationToken;
 
-use super::{Quota, Quotas, covering, lock};
+use super::{Account, Quota, Quotas, covering, lock};
 use crate::store::{Batch, Change, Column, Flush, Read, Store, StoreError};
 use crate::usage::{self, CountedRow, Footprint};
 
 impl Quotas {
     /// Writes a batch, and adds its changes to the quotas. They are taken from the rows, so no kind of write can forget them.
     ///
-    /// `replaced` returns what a put replaces, if the writer knows that without another read.
+    /// `replaced` returns what a put replaces, if the writer knows that without another read. The `committed` versions
+    /// lose their reservations in the same step, since they would otherwise count twice until their requests go on.
     pub(crate) fn write(
         &self,
         store: &dyn Store,
         batch: &Batch,
         flush: Flush,
         replaced: impl Fn(CountedRow<'_>) -> Option<Footprint>,
+        committed: impl Iterator<Item = VersionId> + Clone,
     ) -> Result<(), StoreError> {
         // Only the writer changes this map, so nobody waits for it meanwhile.
         let all = self.read();
@@ -46,8 +50,11 @@ impl Quotas {
             }
         }
         store.write(batch, flush)?;
-        for (quota, change, expiry) in changes {
-            quota.add(change, expiry);
+        changes.sort_unstable_by_key(|(quota, ..)| Arc::as_ptr(quota));
+        for of_quota in changes.chunk_by(|(one, ..), (other, ..)| Arc::ptr_eq(one, other)) {
+            let mut account = lock(&of_quota[0].0.account);
+            of_quota.iter().for_each(|&(_, change, expiry)| account.add(change, expiry));
+            committed.clone().for_each(|version| account.release(version));
         }
         Ok(())
     }
@@ -74,8 +81,9 @@ impl Quotas {
         let scanned = scan(&*snapshot, &quota.prefix, now, stop);
         let (counted, next_expiry) =
             scanned.inspect_err(|_| lock(&quota.account).is_counted = false)?;
-        quota.add(counted - assumed, next_expiry);
-        lock(&quota.account).is_counted = true;
+        let mut account = lock(&quota.account);
+        account.add(counted - assumed, next_expiry);
+        account.is_counted = true;
         Ok(())
     }
 }
@@ -86,11 +94,12 @@ impl Quota {
         let account = lock(&self.account);
         !account.is_counted || account.next_expiry.is_some_and(|expiry| expiry <= now)
     }
+}
 
-    fn add(&self, change: Usage, expiry: Option<UnixMillis>) {
-        let mut account = lock(&self.account);
-        account.used += change;
-        account.next_expiry = earlier(account.next_expiry, expiry);
+impl Account {
+    fn add(&mut self, change: Usage, expiry: Option<UnixMillis>) {
+        self.used += change;
+        self.next_expiry = earlier(self.next_expiry, expiry);
     }
 }
 

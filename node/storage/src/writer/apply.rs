@@ -334,7 +334,8 @@ impl Applier {
         for (&node, &timestamp) in &group.latest_writes {
             local::cluster::raise_latest_write(group.store, &mut group.batch, node, timestamp);
         }
-        self.quotas.write(store, &group.batch, flush, |row| group.replaced(row))?;
+        let committed = group.outcome.committed();
+        self.quotas.write(store, &group.batch, flush, |row| group.replaced(row), committed)?;
         for (key, version) in &group.outcome.system {
             self.quotas.update(key, version);
         }

@@ -93,7 +93,7 @@ pub(super) async fn prepare_with(
     if let Command::Put { body: body @ Body::Value(value), .. } = &command {
         schemas::enforce(context, key, body, &together.schemas).await?;
         if !together.passes_quotas {
-            reservations = quota::reserve(context, key, value, guard, &together.deleted).await?;
+            reservations = quota::reserve(context, intent, value, guard, &together.deleted).await?;
         }
     }
     let mut command = command.guarded(guard);

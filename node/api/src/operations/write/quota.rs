@@ -13,7 +13,7 @@ use crate::operations::{Context, Error};
 /// The whole value counts as growth, since the one that it replaces becomes history. `deleted` is from [`deleted_keys`].
 pub(super) async fn reserve(
     context: &Context,
-    key: &Key,
+    Intent { key, id, .. }: &Intent,
     value: &Value,
     guard: Option<PermissionGuard>,
     deleted: &[Key],
@@ -25,8 +25,8 @@ pub(super) async fn reserve(
     };
     let bytes = i64::try_from(VERSION_BYTES + key.as_str().len() + value.stored_len()).unwrap_or(0);
     let growth = Usage { keys: is_new.into(), bytes, history: 0 };
-    let reserved =
-        quotas.into_iter().map(|quota| quota.reserve(growth, if is_new { deleted } else { &[] }));
+    let deleted = if is_new { deleted } else { &[] };
+    let reserved = quotas.into_iter().map(|quota| quota.reserve(*id, growth, deleted));
     reserved.collect::<Result<_, _>>().map_err(|exceeded| Error::QuotaExceeded(exceeded.into()))
 }
 

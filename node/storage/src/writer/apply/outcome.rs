@@ -94,6 +94,14 @@ pub struct Outcome {
 }
 
 impl Outcome {
+    /// The versions that the writes have created.
+    pub(super) fn committed(&self) -> impl Iterator<Item = VersionId> + Clone {
+        self.results.iter().filter_map(|result| match result {
+            Ok(Applied::Committed(receipt)) => Some(receipt.uuid),
+            _ => None,
+        })
+    }
+
     /// Adds the outcome of the next part of the same group.
     pub(super) fn append(&mut self, next: Self) {
         self.results.extend(next.results);

@@ -1,15 +1,14 @@
 //! The use of a quota, through the same histories.
 
-use kvs_core::quota::QuotaRule;
+use kvs_core::quota::{QuotaRule, Usage};
 use tokio_util::sync::CancellationToken;
 
 use super::*;
 
 impl Fixture {
-    fn limit(&mut self, prefix: &str) {
-        let json =
-            serde_json::to_vec(&QuotaRule { prefix: prefix.to_owned(), ..QuotaRule::default() })
-                .unwrap();
+    fn limit(&mut self, prefix: &str, max_keys: Option<u64>) {
+        let rule = QuotaRule { prefix: prefix.to_owned(), max_keys, max_bytes: None };
+        let json = serde_json::to_vec(&rule).unwrap();
         let body = Body::Value(Value::plain(ContentType::JSON, json.into()));
         self.apply(
             RuleKind::Quota.record(prefix).unwrap(),
@@ -30,6 +29,24 @@ impl Fixture {
     }
 }
 
+#[test]
+fn a_committed_write_counts_once_while_its_request_still_has_the_reservation() {
+    let mut node = Fixture::new();
+    node.limit("a", Some(2));
+    let quota = node.quotas.all().remove(0);
+    let reserve = |id| quota.clone().reserve(id, Usage { keys: 1, ..Usage::default() }, &[]);
+    let [first, second, third] = [(); 3].map(|()| VersionId::new(Uuid::new_v4()));
+
+    let committed = reserve(first).unwrap();
+    let body = Body::Value(Value::plain(ContentType::JSON, "1".into()));
+    node.apply(record("a/first"), Command::put(body, first));
+    let waiting = reserve(second).unwrap();
+    drop(committed);
+    assert!(reserve(third).is_err());
+    drop(waiting);
+    assert!(reserve(third).is_ok());
+}
+
 proptest! {
     #[test]
     fn the_use_of_a_quota_is_always_that_of_its_rows(
@@ -37,7 +54,7 @@ proptest! {
         steps in prop::collection::vec((prop_oneof![9 => step(), 1 => Just(Step::Erase("a/b", 9))], 0..100_usize), 1..60),
     ) {
         let (mut world, mut sent) = (World::after(before), Vec::new());
-        world.on_both(|node| PREFIXES.into_iter().for_each(|prefix| node.limit(prefix)));
+        world.on_both(|node| PREFIXES.into_iter().for_each(|prefix| node.limit(prefix, None)));
         for (step, late) in steps {
             world.on_both(|node| node.now += 1);
             world.take(&step);
