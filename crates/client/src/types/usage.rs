@@ -38,9 +38,11 @@ pub struct UsageReport {
 pub struct QuotaRequest {
     /// The most stored bytes, including history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", schema(format = "uint64"))]
     pub max_bytes: Option<u64>,
     /// The most keys with a value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", schema(format = "uint64"))]
     pub max_keys: Option<u64>,
 }
 

@@ -188,7 +188,10 @@ fn meaning(status: u16) -> &'static str {
         403 => "The caller lacks a permission, the node is read-only, or the key is reserved.",
         404 => "It does not exist. The body has details, such as when a key was deleted.",
         408 => "The body was not received in time.",
-        409 => "Concurrent changes prevented this one. Try again.",
+        409 => {
+            "The request conflicts with the current state, such as a full quota. The body has the \
+                reason. Try again if its type is `urn:kvs:problem:contended`."
+        }
         412 => "A condition in the headers does not hold.",
         413 => "The body exceeds a limit.",
         415 => "The content type of the body is not supported.",

@@ -51,6 +51,13 @@ pub(crate) fn write(operation: Description) -> Description {
         )
         .request_body(body)
         .answers_with(200, response_with("Whether the value was written.", &[(JSON, anything())]))
+        .answers_with(
+            409,
+            response_with(
+                "The value exceeds a quota, or concurrent changes prevented the write.",
+                &[],
+            ),
+        )
         .answers_with(422, response_with("The value violates a schema.", &[]))
 }
 
