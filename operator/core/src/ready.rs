@@ -62,12 +62,14 @@ impl ReadyCondition {
 
 const READY: &str = "Ready";
 
-/// The condition at a site that leaves a change, such as "create the user", to `spec.ownerSite`.
+/// The condition at a site that leaves a change, such as "create the user", to `spec.ownerSite`. A refusal is not in the
+/// store, so this site cannot tell it from a manifest that the owner lacks, or from a link that is down.
 pub fn awaiting_owner(owner_site: Option<&str>, change: &str) -> ReadyCondition {
     let owner =
         owner_site.map_or_else(|| "the first site".to_owned(), |site| format!("site {site}"));
     let message = format!(
-        "{owner} has to {change}: apply the same manifest there and check the links, or change spec.ownerSite"
+        "{owner} has to {change}: apply the same manifest there, see whether its status reports a refusal, \
+         and check the links; or change spec.ownerSite"
     );
     ReadyCondition::not_ready("AwaitingOwner", message)
 }
