@@ -155,7 +155,8 @@ impl World {
     /// Reads what is new on a node; returns whether that was everything.
     pub(crate) fn watch(&mut self, watcher: &mut Watcher, at: usize) -> bool {
         watcher.is_whole = false;
-        if self.phase(at) != Some(Phase::Serving) {
+        // The API of a node that has left refuses all requests for keys. That node does not learn of later members.
+        if self.phase(at) != Some(Phase::Serving) || self.has_left(at) {
             return false;
         }
         let (now, disk) = (self.clock(at).time, self.machines[at].disk.clone());
