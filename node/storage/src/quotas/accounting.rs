@@ -22,7 +22,7 @@ impl Quotas {
         batch: &Batch,
         flush: Flush,
         replaced: impl Fn(CountedRow<'_>) -> Option<Footprint>,
-        committed: impl Iterator<Item = VersionId> + Clone,
+        committed: &(impl Iterator<Item = VersionId> + Clone),
     ) -> Result<(), StoreError> {
         // Only the writer changes this map, so nobody waits for it meanwhile.
         let all = self.read();
@@ -53,7 +53,9 @@ impl Quotas {
         changes.sort_unstable_by_key(|(quota, ..)| Arc::as_ptr(quota));
         for of_quota in changes.chunk_by(|(one, ..), (other, ..)| Arc::ptr_eq(one, other)) {
             let mut account = lock(&of_quota[0].0.account);
-            of_quota.iter().for_each(|&(_, change, expiry)| account.add(change, expiry));
+            for &(_, change, expiry) in of_quota {
+                account.add(change, expiry);
+            }
             committed.clone().for_each(|version| account.release(version));
         }
         Ok(())

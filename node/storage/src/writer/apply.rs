@@ -334,8 +334,8 @@ impl Applier {
         for (&node, &timestamp) in &group.latest_writes {
             local::cluster::raise_latest_write(group.store, &mut group.batch, node, timestamp);
         }
-        let committed = group.outcome.committed();
-        self.quotas.write(store, &group.batch, flush, |row| group.replaced(row), committed)?;
+        let Group { batch, outcome, .. } = &group;
+        self.quotas.write(store, batch, flush, |row| group.replaced(row), &outcome.committed())?;
         for (key, version) in &group.outcome.system {
             self.quotas.update(key, version);
         }
