@@ -64,7 +64,7 @@ LABEL org.opencontainers.image.title="Kalzu KVS" \
       org.opencontainers.image.revision="$REVISION" \
       org.opencontainers.image.licenses="Apache-2.0 OR MIT"
 # The volume holds config.yaml, which the first start writes, and the data beside it. The first token is in
-# /data/root-token; `kvs token create --root` in the container makes another.
+# /data/data/root-token; `kvs token create --root` in the container makes another.
 ENV KVS__BIND_ADDRESS=0.0.0.0
 WORKDIR /data
 USER 65532:65532
