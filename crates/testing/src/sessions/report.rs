@@ -35,8 +35,8 @@ pub struct Report {
     pub missed: Vec<String>,
     /// How often watchers resumed with a new connection.
     pub resumed: u64,
-    /// When a node did not continue from the cursor of a watcher.
-    pub resets: Vec<String>,
+    /// How often a node did not know the cursor of a watcher.
+    pub resets: u64,
 }
 
 impl Report {
@@ -46,13 +46,15 @@ impl Report {
             ("reads without the client's own last write", &self.outdated),
             ("changes that a watcher missed", &self.missed),
             ("refused requests", &self.refused),
-            ("watches that started over", &self.resets),
         ] {
             if !found.is_empty() {
                 return Err(format!("{what}: {}", found.join("; ")));
             }
         }
-        Ok(())
+        match self.resets {
+            0 => Ok(()),
+            resets => Err(format!("{resets} watches started over")),
+        }
     }
 
     pub(super) fn add_read(&mut self, key: &str, written: &str, found: Option<&Value>) {

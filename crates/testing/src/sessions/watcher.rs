@@ -22,7 +22,6 @@ pub(super) struct Watcher {
     watch: Watch,
     /// How long it keeps a connection that works.
     stay: Option<Duration>,
-    began: Instant,
     opened: Instant,
     /// How many watchers were added before it.
     position: usize,
@@ -32,7 +31,7 @@ pub(super) struct Watcher {
     origins: BTreeSet<Uuid>,
     events: u64,
     resumed: u64,
-    resets: Vec<String>,
+    resets: u64,
 }
 
 impl Watcher {
@@ -40,7 +39,6 @@ impl Watcher {
         Self {
             watch,
             stay,
-            began: Instant::now(),
             opened: Instant::now(),
             position,
             seen: HashSet::new(),
@@ -48,7 +46,7 @@ impl Watcher {
             origins: BTreeSet::new(),
             events: 0,
             resumed: 0,
-            resets: Vec::new(),
+            resets: 0,
         }
     }
 
@@ -75,9 +73,7 @@ impl Watcher {
         report.events += self.events;
         report.repeated += self.events - self.seen.len() as u64;
         report.resumed += self.resumed;
-        for reset in self.resets {
-            add_example(&mut report.resets, reset);
-        }
+        report.resets += self.resets;
         report.origins.extend(self.origins);
         for (key, version) in self.missing {
             add_example(&mut report.missed, format!("{key} of version {version}"));
@@ -96,10 +92,7 @@ impl Watcher {
                 self.origins.insert(change.origin);
                 self.seen.insert((change.key, change.uuid));
             }
-            Some(Ok(WatchEvent::Reset(_))) => {
-                let (watcher, after) = (self.position, self.began.elapsed());
-                self.resets.push(format!("watcher {watcher} after {after:.1?}"));
-            }
+            Some(Ok(WatchEvent::Reset(_))) => self.resets += 1,
             Some(Err(_)) | None => self.reconnect().await,
         }
     }
