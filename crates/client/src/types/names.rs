@@ -2,7 +2,11 @@
 
 /// Defines an enum with the name of each variant in the API, and with `Unknown` for all other names.
 macro_rules! names {
-    ($(#[$about:meta])* $type:ident { $($(#[$doc:meta])* $variant:ident = $name:literal,)* }) => {
+    (
+        $(#[$about:meta])*
+        $type:ident { $($(#[$doc:meta])* $variant:ident = $name:literal,)* }
+        $(later { $($(#[$later_doc:meta])* $later:ident = $later_name:literal,)* })?
+    ) => {
         kvs_types::named! {
             $(#[$about])*
             #[non_exhaustive]
@@ -11,6 +15,7 @@ macro_rules! names {
                 /// A name that this release does not know.
                 Unknown = "unknown",
             }
+            $(later { $($(#[$later_doc])* #[doc = concat!("Named `", $later_name, "` in the API.")] $later = $later_name,)* })?
         }
 
         impl $type {

@@ -361,7 +361,9 @@ fn each_code_has_its_own_name_and_other_names_are_unknown() {
         let problem = serde_json::json!({ "type": kind, "title": "", "status": 400 });
         serde_json::from_value::<Problem>(problem).unwrap().code()
     };
-    for code in ErrorCode::ALL {
+    assert_eq!(code_of("urn:kvs:problem:quota-exceeded"), ErrorCode::QuotaExceeded);
+    for &code in ErrorCode::KNOWN {
+        assert_eq!(ErrorCode::from_name(code.name()), code);
         assert_eq!(code_of(&format!("urn:kvs:problem:{}", code.name())), code);
     }
     for kind in ["urn:kvs:problem:new", "urn:other:problem:internal", crate::UNAVAILABLE, ""] {
