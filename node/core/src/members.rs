@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::clock::UnixMillis;
+use crate::clock::{Timestamp, UnixMillis};
 use crate::id::NodeId;
 use crate::key::{Key, KeyError, RecordId};
 use crate::site::SiteName;
@@ -91,6 +91,21 @@ pub struct StoredMember {
     member: Member,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     remaining: Vec<(Member, Option<NodeRecord>)>,
+    /// Only in the record of a member that has left, and not in those of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub handover: Option<Handover>,
+}
+
+/// What a leaving member has passed to the others.
+///
+/// After the handover has begun, the member writes only system records: its departure, and the conflicts that it still notices.
+/// Its log ends with the departure, so other members may never get an [interval](crate::seen::Interval) with those writes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Handover {
+    /// Everything written up to here was on another member before the departure.
+    pub up_to: Timestamp,
+    /// The member's last write among that, if it has accepted one since its start.
+    pub last_write: Option<Timestamp>,
 }
 
 /// What members at other sites need to know of a node, since they get no hello from it.
@@ -219,12 +234,13 @@ impl MemberRecords {
     }
 
     /// The JSON of the [`StoredMember`] that a node with these records writes.
-    pub fn to_stored(&self, member: &Member) -> Vec<u8> {
+    pub fn to_stored(&self, member: &Member, handover: Option<Handover>) -> Vec<u8> {
         let departs = member.state != MemberState::Joined;
         let others = self.joined().filter(|other| departs && other.node != member.node);
         let remaining =
             others.map(|other| (other.clone(), self.node(other.node).cloned())).collect();
-        serde_json::to_vec(&StoredMember { member: member.clone(), remaining }).unwrap_or_default()
+        let stored = StoredMember { member: member.clone(), remaining, handover };
+        serde_json::to_vec(&stored).unwrap_or_default()
     }
 
     pub fn insert(&mut self, member: Member) {
@@ -324,19 +340,21 @@ mod tests {
         let known = MemberRecords::from_iter([member(1, 5), member(2, 5)]);
         let left = |id| Member { state: MemberState::Left, ..member(id, 5) };
         let joined_after = |departures: &[u8]| {
-            let read = |id: &u8| serde_json::from_slice(&known.to_stored(&left(*id))).unwrap();
+            let read =
+                |id: &u8| serde_json::from_slice(&known.to_stored(&left(*id), None)).unwrap();
             let records =
                 MemberRecords::from_stored(departures.iter().map(read).collect(), Vec::new());
             records.joined().cloned().collect::<Vec<_>>()
         };
         assert_eq!(joined_after(&[1]), [member(2, 5)]);
         assert_eq!(joined_after(&[1, 2]), []);
+        let handover = Handover { up_to: Timestamp::MAX, last_write: Some(Timestamp::MIN) };
         assert_eq!(
-            Member::parse(&known.to_stored(&left(1))),
+            Member::parse(&known.to_stored(&left(1), Some(handover))),
             Some(left(1)),
             "as earlier releases read it"
         );
-        assert_eq!(known.to_stored(&member(1, 5)), member(1, 5).to_json());
+        assert_eq!(known.to_stored(&member(1, 5), None), member(1, 5).to_json());
     }
 
     #[test]

@@ -10,7 +10,7 @@ use super::{
 use crate::clock::Timestamp;
 use crate::format::Format;
 use crate::id::NodeId;
-use crate::members::{Member, MemberState};
+use crate::members::{Handover, Member, MemberState};
 use crate::reconciliation::IN_FLIGHT;
 use crate::site::SiteName;
 use crate::wire::{EncodedVersion, PeerRequest, PeerResponse, Refusal, VersionBatch};
@@ -18,8 +18,8 @@ use crate::wire::{EncodedVersion, PeerRequest, PeerResponse, Refusal, VersionBat
 /// This node is leaving the cluster.
 #[derive(Debug)]
 pub(super) struct LeaveState {
-    /// Everything written up to here must be on other members first.
-    up_to: Timestamp,
+    /// What must be on other members first.
+    handover: Handover,
     /// Set once this node's record has the state `Left`.
     notices: Option<LeaveNotices>,
     /// Whether another member knows that this node left.
@@ -44,7 +44,8 @@ impl LeaveState {
     /// For a store whose node has already left: other members may not know yet.
     pub(super) fn of_earlier_run() -> Self {
         let notices = Some(LeaveNotices::default());
-        Self { up_to: Timestamp::MIN, notices, is_finished: false, is_of_earlier_run: true }
+        let handover = Handover { up_to: Timestamp::MIN, last_write: None };
+        Self { handover, notices, is_finished: false, is_of_earlier_run: true }
     }
 }
 
@@ -122,11 +123,12 @@ impl Engine {
     /// Starts to leave: everything written so far must reach other members first.
     pub(super) fn begin_leave<H: Host>(&mut self, host: &mut H) -> Result<(), H::Error> {
         if self.leaving.is_none() {
+            let last_write = host.accepted().map(|interval| interval.up_to);
             let up_to = host.clock();
             // A sync that starts from here on covers everything up to `up_to`.
             host.advance_clock(Timestamp::at(up_to.millis().after(IN_FLIGHT)).next())?;
             self.leaving = Some(LeaveState {
-                up_to,
+                handover: Handover { up_to, last_write },
                 notices: None,
                 is_finished: false,
                 is_of_earlier_run: false,
@@ -147,7 +149,7 @@ impl Engine {
 
     /// Whether this node is leaving and has not synced with that member since.
     pub(super) fn must_sync_before_leaving(&self, id: NodeId) -> bool {
-        let up_to = self.leaving.as_ref().map(|leave| leave.up_to);
+        let up_to = self.leaving.as_ref().map(|leave| leave.handover.up_to);
         up_to.is_some_and(|up_to| self.tracker.synced_up_to(id).is_none_or(|synced| synced < up_to))
     }
 
@@ -174,8 +176,8 @@ impl Engine {
         now: Now,
         host: &mut H,
     ) -> Result<(), H::Error> {
-        let Some(leave) = &self.leaving else { return Ok(()) };
-        if leave.is_finished {
+        let Some(LeaveState { handover, is_finished, .. }) = self.leaving else { return Ok(()) };
+        if is_finished {
             // The member that knows may be lost before it has told the others.
             return self.announce_leave(now, host);
         }
@@ -186,7 +188,7 @@ impl Engine {
             return Ok(());
         }
         if !self.has_left() && self.has_handed_over() {
-            self.record_leave(now, host)?;
+            self.record_leave(handover, now, host)?;
         }
         if self.has_left() {
             self.announce_leave(now, host)?;
@@ -213,13 +215,18 @@ impl Engine {
             || self.pending_handovers().is_empty() && any_synced
     }
 
-    fn record_leave<H: Host>(&mut self, now: Now, host: &mut H) -> Result<(), H::Error> {
+    fn record_leave<H: Host>(
+        &mut self,
+        handover: Handover,
+        now: Now,
+        host: &mut H,
+    ) -> Result<(), H::Error> {
         let synced =
             self.other_members().filter(|id| !self.must_sync_before_leaving(*id)).collect();
         *self.tracker.handed_over_to() = synced;
         host.persist(&[LocalStateUpdate::Watermarks(self.tracker.saved())])?;
         if let Some(me) = self.members.get(self.config.node) {
-            host.write_members(&[Member { state: MemberState::Left, ..me.clone() }], &[])?;
+            host.write_departure(&Member { state: MemberState::Left, ..me.clone() }, handover)?;
             self.reload_members(now, host)?;
         }
         self.abort_syncs(now);

@@ -12,7 +12,7 @@ use crate::digest::TreePosition;
 use crate::format::Format;
 use crate::id::NodeId;
 use crate::key::RecordId;
-use crate::members::{Member, MemberRecords, MemberState, NodeRecord};
+use crate::members::{Handover, Member, MemberRecords, MemberState, NodeRecord};
 use crate::reconciliation::{RepairCounts, Replica};
 use crate::seen::{Interval, LogInterval, Seen};
 use crate::session::Session;
@@ -375,6 +375,9 @@ pub trait Host: Replica {
         members: &[Member],
         nodes: &[NodeRecord],
     ) -> Result<(), Self::Error>;
+
+    /// Writes the record that this node has left, in the same way.
+    fn write_departure(&mut self, member: &Member, handover: Handover) -> Result<(), Self::Error>;
 
     /// Writes `seen` as the [receipt](Member::receipt) of each member, in the same way.
     fn write_receipts(&mut self, members: &[Member], seen: &Seen) -> Result<(), Self::Error>;

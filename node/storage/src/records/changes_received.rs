@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kvs_core::Timestamp;
 use kvs_core::id::NodeTag;
-use kvs_core::members::Member;
+use kvs_core::members::{Handover, Member, StoredMember};
 use kvs_core::seen::{Interval, Seen};
+use kvs_core::{Timestamp, rules};
 
 use super::page::number;
 use super::{Present, View};
@@ -109,8 +109,8 @@ impl Received {
 }
 
 impl View<'_> {
-    /// Like [`Received::confirm`], but it also finds the last write of a member that has left, which is the record of its
-    /// departure. That record can overtake the member's log, and then no interval with it follows.
+    /// Like [`Received::confirm`], but it also finds the last writes of a member that has left. The record of its departure can
+    /// overtake the member's log, and then no interval with them follows.
     pub(super) fn confirm(
         &self,
         received: &mut Received,
@@ -122,13 +122,31 @@ impl View<'_> {
         let Some(mut coverage) = present.coverage.clone() else { return Ok(false) };
         for record in coverage.known.iter().filter_map(|node| Member::record(*node).ok()) {
             let Some((_, version)) = self.row(&record)? else { continue };
-            // An interval stands for the earlier writes of its node too.
-            if present.is_complete_at(version.timestamp) {
-                let seen = Arc::make_mut(&mut coverage.seen);
-                seen.add(version.origin.node, Interval::of(version.timestamp));
+            let node = NodeTag::of(version.origin.node);
+            let handover = rules::parse::<StoredMember>(&version).and_then(|it| it.handover);
+            if let Some(interval) = present.proven_by_record(node, version.timestamp, handover) {
+                Arc::make_mut(&mut coverage.seen).add_interval(node, interval);
             }
         }
         Ok(received.confirm(&Present { coverage: Some(coverage), ..*present }))
+    }
+}
+
+impl Present {
+    /// The writes of `node` that its version of a member's record proves to be here: that version, and with a departure, the
+    /// system records since the handover.
+    pub(super) fn proven_by_record(
+        &self,
+        node: NodeTag,
+        timestamp: Timestamp,
+        handover: Option<Handover>,
+    ) -> Option<Interval> {
+        // An interval stands for the earlier writes of its node too.
+        let is_here = |at| at <= self.purge_horizon || self.has(node, at);
+        let has_earlier = self.is_complete_at(timestamp)
+            && handover.and_then(|handover| handover.last_write).is_none_or(is_here);
+        let after = handover.map_or(timestamp.before(), |handover| handover.up_to);
+        has_earlier.then_some(Interval { after, up_to: timestamp })
     }
 }
 

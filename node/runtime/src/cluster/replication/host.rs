@@ -6,7 +6,7 @@ use bytes::Bytes;
 use kvs_core::codec::{self, LocalFields};
 use kvs_core::digest::{DigestKey, Summary, TreePosition, VersionRef};
 use kvs_core::engine::{Host, LocalStateUpdate, LogPosition, ScannedPage};
-use kvs_core::members::{self, Member, MemberRecords, NodeRecord};
+use kvs_core::members::{self, Handover, Member, MemberRecords, NodeRecord};
 use kvs_core::reconciliation::{IndexRow, Replica};
 use kvs_core::rules::{self, RuleKind};
 use kvs_core::seen::Interval;
@@ -295,9 +295,15 @@ impl<C: Commit> Host for NodeHost<C> {
         let json = |record| serde_json::to_vec(record).unwrap_or_default();
         let nodes = nodes.iter().map(|record| (NodeRecord::record(record.node), json(record)));
         let known = self.members()?;
-        let members =
-            members.iter().map(|member| (Member::record(member.node), known.to_stored(member)));
+        let members = members
+            .iter()
+            .map(|member| (Member::record(member.node), known.to_stored(member, None)));
         self.put_system_records(nodes.chain(members))
+    }
+
+    fn write_departure(&mut self, member: &Member, handover: Handover) -> Result<(), SubmitError> {
+        let json = self.members()?.to_stored(member, Some(handover));
+        self.put_system_records(std::iter::once((Member::record(member.node), json)))
     }
 
     fn write_receipts(&mut self, members: &[Member], seen: &Seen) -> Result<(), SubmitError> {

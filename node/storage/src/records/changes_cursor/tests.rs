@@ -1,5 +1,6 @@
 use kvs_core::Format;
 use kvs_core::engine::Coverage;
+use kvs_core::members::Handover;
 use kvs_core::seen::Interval;
 use proptest::prelude::*;
 
@@ -77,6 +78,19 @@ fn a_reader_that_passed_expiries_on_a_node_without_a_value_gets_that_value_again
     let scanning = reader().resume(None, &member(OTHER, 8)).unwrap();
     assert!(!skips(scanning.still_scanning(&scanning)));
     assert!(skips(scanning));
+}
+
+#[test]
+fn a_departure_proves_the_writes_since_the_handover_unless_earlier_ones_are_missing() {
+    let proven = |departure, last_write| {
+        let handover = Handover { up_to: at(3), last_write: Some(at(last_write)) };
+        member(OTHER, 1).proven_by_record(NodeTag::of(NODE), at(departure), Some(handover))
+    };
+    assert_eq!(proven(5, 1), Some(Interval { after: at(3), up_to: at(5) }));
+    assert_eq!(proven(5, 2), None, "the member that took the last write has lost it");
+    assert_eq!(proven(6, 1), None, "earlier writes may still be on their way");
+    let of_earlier_release = member(OTHER, 1).proven_by_record(NodeTag::of(NODE), at(5), None);
+    assert_eq!(of_earlier_release, Some(Interval::of(at(5))));
 }
 
 #[test]
