@@ -23,7 +23,7 @@ use crate::ready::ReadyCondition;
 pub use self::object::{HASH, ObjectStep, Store, check_type, data_of, next, release};
 pub use self::status::{Deployed, deployed_status, status};
 pub use self::timestamps::{Position, Timestamps};
-pub use self::writers::other_writer;
+pub use self::writers::{SiteDeployment, other_owner, other_writer};
 
 /// User of a cluster that can access the prefixes of its `KvsConfigMap`s and nothing else. Each site has its own.
 pub const USER: &str = "kvs-operator:config-maps";

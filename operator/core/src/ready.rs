@@ -69,7 +69,7 @@ pub fn awaiting_owner(owner_site: Option<&str>, change: &str) -> ReadyCondition 
         owner_site.map_or_else(|| "the first site".to_owned(), |site| format!("site {site}"));
     let message = format!(
         "{owner} has to {change}: apply the same manifest there, see whether its status reports a refusal, \
-         and check the links; or change spec.ownerSite"
+         and check the links; or change spec.ownerSite at all sites"
     );
     ReadyCondition::not_ready("AwaitingOwner", message)
 }

@@ -88,7 +88,7 @@ pub(super) struct Source {
     client: watch::Receiver<Client>,
     pub(super) token: Option<String>,
     pub(super) store: config_map::Store,
-    site: Option<Site>,
+    pub(super) site: Option<Site>,
     pub(super) copies: Arc<Copies>,
     /// Cancelled once the connection is no longer usable.
     end: CancellationToken,

@@ -1,24 +1,24 @@
 //! The deployments of a `KvsConfigMap`, as its node and its status describe them.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use kube::ResourceExt as _;
 use kvs_client::full::Delivery;
 use kvs_client::{Client, ClientError, ErrorCode};
-use kvs_operator_core::config_map;
-use kvs_operator_core::crd::{DeploymentStatus, KvsConfigMap};
+use kvs_operator_core::config_map::{self, SiteDeployment};
+use kvs_operator_core::crd::{DeploymentStatus, KvsConfigMap, Site};
+use kvs_operator_core::ready::ReadyCondition;
 
 /// The nodes and edges that a status names.
 const NAMED: usize = 10;
+/// The part of a message that marks the deployments of an operator. Their author does not, since authentication can be off.
+const BY_OPERATOR: &str = ", by KvsConfigMap ";
 
 /// Tells a reader of `kvs deployment list` where to make changes.
 pub(super) fn message(map: &KvsConfigMap) -> String {
     let (kind, name) = (map.spec.kind.name(), config_map::object_name(map));
-    format!(
-        "{kind} {name}, by KvsConfigMap {}/{}",
-        map.namespace().unwrap_or_default(),
-        map.name_any()
-    )
+    format!("{kind} {name}{BY_OPERATOR}{}/{}", map.namespace().unwrap_or_default(), map.name_any())
 }
 
 /// `None` from a node before release 0.3, which takes the route for an invalid key.
@@ -34,6 +34,18 @@ pub(super) async fn delivery(
         }
         found => found.map(Some),
     }
+}
+
+/// See [`config_map::other_owner`].
+pub(super) fn other_owner(
+    own: Option<&Site>,
+    map: &KvsConfigMap,
+    delivery: &Delivery,
+) -> Option<ReadyCondition> {
+    let current = delivery.deployment.as_ref().filter(|it| it.message.contains(BY_OPERATOR))?;
+    let site = delivery.nodes.iter().find(|node| node.id == current.node)?.site.as_deref()?;
+    let age = Duration::from_millis(delivery.now.saturating_sub(current.timestamp));
+    config_map::other_owner(own?, map, SiteDeployment { id: &current.id, site, age })
 }
 
 /// `None` unless the keys are those of a deployment.

@@ -33,6 +33,8 @@ pub(super) async fn sync(
     let (client, prefix) = (source.client().with_optional_session(), &map.spec.prefix);
     // This comes first, so that the node refuses our deployment if the keys miss another one.
     let mut delivery = deployment::delivery(&client, prefix).await?;
+    let other_writer = other_writer
+        .or_else(|| deployment::other_owner(source.site.as_ref(), map, delivery.as_ref()?));
     let keys = source.copies.read(&client, map).await?;
     let data = config_map::data_of(map.spec.kind, object);
     let items = items(config_map::key_changes_beside(other_writer, map, &data, &keys.values)?)?;

@@ -64,6 +64,8 @@ impl Applier {
                 "source: files needs nodes of release 0.3 or later",
             )
         })?;
+        let other_writer =
+            other_writer.or_else(|| deployment::other_owner(source.site.as_ref(), map, &delivery));
         let request = request(map, other_writer.is_none());
         let version = &object["metadata"]["resourceVersion"];
         let basis = json!([

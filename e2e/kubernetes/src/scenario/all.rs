@@ -391,7 +391,8 @@ pub(super) static ALL: &[Scenario] = &[
         name: "sites",
         criteria: "two Kubernetes clusters with equal pod networks: a cluster becomes a site, another joins by \
                    invitation, and both are updated and scaled during a partition: no failed request with sessions, \
-                   nothing lost, every conflict listed; one KvsUser and KvsConfigMap manifest works at both",
+                   nothing lost, every conflict listed; one KvsUser and KvsConfigMap manifest works at both, and of two \
+                   owners, one waits and says why",
         gate: false,
         requires: &[Requirement::Machines],
         run: |testbed, namespace| Box::pin(sites::partition::run(testbed, namespace)),

@@ -399,6 +399,31 @@ fn only_the_owner_site_writes_keys() {
 }
 
 #[test]
+fn of_two_owners_the_one_whose_keys_were_replaced_waits() {
+    let fra = Site { name: "fra".into(), ..Site::default() };
+    let waits = |map: &KvsConfigMap, id, site, minutes| {
+        other_owner(&fra, map, SiteDeployment { id, site, age: Duration::from_mins(minutes) })
+    };
+    let mut map = map(json!({ "source": "files" }));
+    assert_eq!(waits(&map, "d-2", "iad", 0), None, "a new owner writes at once");
+
+    let deployment = Some(DeploymentStatus { id: "d-1".into(), ..DeploymentStatus::default() });
+    let copied = Copied { keys: 1, changed: true };
+    let synced = Some((copied, Deployed { deployment, not_atomic: None }));
+    map.status = Some(deployed_status(&map, &copied.ready(&map), synced, NOW));
+    assert_eq!(waits(&map, "d-1", "iad", 0), None, "a former owner has left these keys");
+    assert_eq!(waits(&map, "d-2", "fra", 0), None);
+    let waiting = waits(&map, "d-2", "iad", 0).unwrap();
+    assert!(!waiting.ready && waiting.message.starts_with("site iad also writes"), "{waiting:?}");
+
+    map.status = Some(deployed_status(&map, &waiting, None, NOW));
+    assert_eq!(waits(&map, "d-2", "iad", 9), Some(waiting));
+    assert_eq!(waits(&map, "d-2", "iad", 10), None, "the other site may have given way");
+    map.metadata.generation = Some(3);
+    assert_eq!(waits(&map, "d-2", "iad", 0), None, "the spec has changed");
+}
+
+#[test]
 fn the_cursor_is_saved_only_together_with_new_writes() {
     let (map, data) = (map(json!({})), bytes(&[("a", "1")]));
     let at = |cursor: &str, written| Store {

@@ -81,6 +81,7 @@ async fn join_and_cut(fra: &Site, iad: &Site) -> Outcome {
     let repair = repair.elapsed();
     let (at_fra, at_iad) = try_join!(fra.stop_clients(), iad.stop_clients())?;
     wait_until_equal([fra, iad], 6).await?;
+    resources::change_owner(&fra.cluster, &iad.cluster).await?;
     resources::delete_at_one(&fra.cluster, &iad.cluster).await?;
     Ok(format!(
         "fra became a site in {became:.0?}, iad joined in {joined:.0?}; both were updated and scaled during a partition \

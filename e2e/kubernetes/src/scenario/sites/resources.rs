@@ -62,6 +62,29 @@ pub(super) async fn delete_at_one(fra: &Cluster, iad: &Cluster) -> Result<(), Fa
     expect(has_all && after == before, || format!("the users were {before}, and are {after}"))
 }
 
+/// Only one site gets a change that makes it the owner. The other one must not revert it, and has to say why.
+pub(super) async fn change_owner(fra: &Cluster, iad: &Cluster) -> Result<(), Failure> {
+    let change = async |site: &Cluster| {
+        kubectl(
+            site,
+            &["patch", "configmap/source", "--type=merge", "-p", r#"{"data":{"theme":"light"}}"#],
+        )
+        .await?;
+        kubectl(site, &["patch", OWNED[1], "--type=merge", "-p", r#"{"spec":{"ownerSite":"iad"}}"#])
+            .await
+    };
+    change(iad).await?;
+    wait(fra, "jsonpath={.status.conditions[0].reason}=OwnersDiffer", &OWNED[1..]).await?;
+    for site in [fra, iad] {
+        wait(site, "jsonpath={.data.theme}=light", &["configmap/copy"]).await?;
+    }
+    change(fra).await?;
+    for site in [fra, iad] {
+        wait(site, "condition=Ready", &OWNED[1..]).await?;
+    }
+    Ok(())
+}
+
 async fn wait(site: &Cluster, state: &str, objects: &[&str]) -> Result<(), Failure> {
     let timeout = format!("--timeout={}s", WITHIN.as_secs());
     kubectl(site, &[&["wait", "--for", state, &timeout], objects].concat()).await.map(drop)
