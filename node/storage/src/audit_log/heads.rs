@@ -148,7 +148,9 @@ pub fn verify_response(
     at: UnixMillis,
 ) -> Result<ObservedLog, InvalidResponse> {
     let HeadResponse { head, key, proof } = response;
-    if (head.head.cluster, head.head.node) != (cluster, node) {
+    // A new node signs for the nil id until it has its cluster. If it kept such a head of a peer that started at the same
+    // time, the next one would be of another cluster, and prove a rewrite that never happened.
+    if cluster.is_nil() || (head.head.cluster, head.head.node) != (cluster, node) {
         return Err(InvalidResponse::Unrelated);
     }
     if !is_signed(&key, &head) {

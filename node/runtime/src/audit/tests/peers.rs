@@ -129,6 +129,17 @@ fn unsigned_heads_and_those_of_other_nodes_are_ignored() {
 }
 
 #[test]
+fn two_nodes_that_start_together_keep_no_head_from_before_their_cluster() {
+    let author = Author::new(10);
+    let mut early = author.respond(1, None);
+    early.head = author.key.sign(TreeHead { cluster: Uuid::nil(), ..early.head.head });
+    let kept = verify_response((Uuid::nil(), node()), None, early, AT).ok();
+    let since = kept.as_ref().map(|log| log.head.head.size);
+    let later = verify(kept.as_ref(), author.respond(10, since)).unwrap();
+    assert_eq!((later.head.head.size, why(&later)), (10, None));
+}
+
+#[test]
 fn an_observed_log_is_decoded_as_it_was_encoded() {
     let author = Author::new(10);
     let seen = verify(None, author.respond(10, None)).unwrap();
