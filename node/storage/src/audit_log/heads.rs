@@ -148,9 +148,7 @@ pub fn verify_response(
     at: UnixMillis,
 ) -> Result<ObservedLog, InvalidResponse> {
     let HeadResponse { head, key, proof } = response;
-    // A new node signs for the nil id until it has its cluster. If it kept such a head of a peer that started at the same
-    // time, the next one would be of another cluster, and prove a rewrite that never happened.
-    if cluster.is_nil() || (head.head.cluster, head.head.node) != (cluster, node) {
+    if (head.head.cluster, head.head.node) != (cluster, node) {
         return Err(InvalidResponse::Unrelated);
     }
     if !is_signed(&key, &head) {
@@ -173,11 +171,12 @@ fn rewritten(
     if *key != known.key {
         return Some(Rewritten::Key);
     }
-    let old = &known.head.head;
+    // The node and its key identify the log. The earlier head can name no cluster, since a new node signs before it has one.
+    let old = &TreeHead { cluster: head.cluster, ..known.head.head };
     if head.size < old.size {
         return Some(Rewritten::Shorter);
     }
-    // Both heads are of this cluster, so `Unrelated` is no excuse.
+    // Both heads are of this node, so `Unrelated` is no excuse.
     match fork(old, head, proof.unwrap_or_default()) {
         Ok(Fork::No) => None,
         Ok(Fork::Rewritten | Fork::Unrelated) => Some(Rewritten::Entries),

@@ -124,19 +124,24 @@ fn unsigned_heads_and_those_of_other_nodes_are_ignored() {
     let mut other = author.respond(10, None);
     other.key = [3; 32];
     assert_eq!(verify(None, other), Err(InvalidResponse::Signature));
-    let unrelated = verify_response((Uuid::nil(), node()), None, author.respond(10, None), AT);
-    assert_eq!(unrelated, Err(InvalidResponse::Unrelated));
+    let (cluster, other) = (Uuid::from_u128(1), Uuid::from_u128(3));
+    for expected in [(other, node()), (cluster, NodeId::new(other))] {
+        let unrelated = verify_response(expected, None, author.respond(10, None), AT);
+        assert_eq!(unrelated, Err(InvalidResponse::Unrelated), "{expected:?}");
+    }
 }
 
 #[test]
-fn two_nodes_that_start_together_keep_no_head_from_before_their_cluster() {
+fn a_head_from_before_the_node_had_its_cluster_is_checked_like_any_other() {
     let author = Author::new(10);
-    let mut early = author.respond(1, None);
+    let mut early = author.respond(3, None);
     early.head = author.key.sign(TreeHead { cluster: Uuid::nil(), ..early.head.head });
-    let kept = verify_response((Uuid::nil(), node()), None, early, AT).ok();
-    let since = kept.as_ref().map(|log| log.head.head.size);
-    let later = verify(kept.as_ref(), author.respond(10, since)).unwrap();
-    assert_eq!((later.head.head.size, why(&later)), (10, None));
+    let seen = verify_response((Uuid::nil(), node()), None, early, AT).unwrap();
+    let grown = verify(Some(&seen), author.respond(10, Some(3))).unwrap();
+    assert_eq!((grown.head.head.size, why(&grown)), (10, None));
+    let forger = Author::altered(10, 1).signing_as(&author);
+    let forged = verify(Some(&seen), forger.respond(10, Some(3))).unwrap();
+    assert_eq!(why(&forged), Some(Rewritten::NoProof));
 }
 
 #[test]

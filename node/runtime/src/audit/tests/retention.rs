@@ -152,12 +152,7 @@ async fn a_deletion_that_was_interrupted_is_verified_and_completed() {
 #[tokio::test]
 async fn a_member_that_was_away_gets_a_proof_from_its_deleted_head() {
     let site = Site::new();
-    let start_member = || {
-        let running = start(limited(&site));
-        running.node.database().audit().set_cluster(Uuid::from_u128(9));
-        running
-    };
-    let mut running = start_member();
+    let mut running = start(limited(&site));
     let ask = async |running: &Running, peer: u128, since: Option<u64>| {
         let (node, peer) = (running.node.clone(), NodeId::new(Uuid::from_u128(peer)));
         let answer = move || node.database().audit().answer(Some(peer), HeadRequest { since });
@@ -177,7 +172,7 @@ async fn a_member_that_was_away_gets_a_proof_from_its_deleted_head() {
     }
     for _ in 0..2 {
         running.stop().await.unwrap();
-        running = start_member();
+        running = start(limited(&site));
         grow(&running, 1_100).await;
     }
     assert!(metrics(&running).deleted > 2_048 && !metrics(&running).tampered);
