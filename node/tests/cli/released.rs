@@ -18,9 +18,19 @@ const PROJECT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
 /// The folders of all releases.
 fn releases() -> Vec<PathBuf> {
+    releases_since(1)
+}
+
+/// The folders of release `0.MINOR` and of all later ones.
+fn releases_since(minor: u32) -> Vec<PathBuf> {
+    let version = |path: &Path| -> Vec<u32> {
+        let name = path.file_name().unwrap().to_str().unwrap();
+        name.split('.').take(2).map(|number| number.parse().unwrap()).collect()
+    };
     let folder = Path::new(PROJECT).join("node/tests/released");
     let entries = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
-    let releases: Vec<_> = entries.filter(|path| path.is_dir()).collect();
+    let is_wanted = |path: &PathBuf| path.is_dir() && version(path) >= vec![0, minor];
+    let releases: Vec<_> = entries.filter(is_wanted).collect();
     assert!(!releases.is_empty());
     releases
 }
@@ -153,18 +163,19 @@ fn a_standalone_store_of_release_0_1_says_what_needs_an_upgrade_and_has_it_after
 
 #[test]
 fn a_store_of_release_0_2_or_later_needs_no_upgrade() {
-    for release in ["0.2.0-5841705", "0.3.0-0bc2504"] {
-        let owner =
-            Owner::of(&Path::new(PROJECT).join("node/tests/released").join(release), "clean");
+    for release in releases_since(2) {
+        let owner = Owner::of(&release, "clean");
         assert!(owner.ask("cluster upgrade").contains("already has the newest format"));
     }
 }
 
 #[test]
-fn a_store_of_release_0_3_keeps_its_edge_and_its_enrolment() {
-    let owner = Owner::of(&Path::new(PROJECT).join("node/tests/released/0.3.0-0bc2504"), "clean");
-    assert!(owner.ask("edge list").contains("till"));
-    assert!(owner.ask("edge enrolment list").contains("shop"));
+fn a_store_of_release_0_3_or_later_keeps_its_edge_and_its_enrolment() {
+    for release in releases_since(3) {
+        let owner = Owner::of(&release, "clean");
+        assert!(owner.ask("edge list").contains("till"));
+        assert!(owner.ask("edge enrolment list").contains("shop"));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
