@@ -12,7 +12,8 @@ runs:
         key: ${{ inputs.target }}-${{ runner.arch }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', 'rust-toolchain.toml') }}
     - uses: actions/setup-go@v6
       with: { go-version: stable, cache: false }
-    - if: contains(fromJSON('["test-interop", "test-packages", "test-system", "test-docs"]'), inputs.target)
+    # Many targets install tools with micromamba. `make test` must work without it, and then compiles RocksDB.
+    - if: inputs.target != 'test'
       uses: mamba-org/setup-micromamba@v2
     - if: startsWith(inputs.target, 'e2e')
       uses: helm/kind-action@v1
