@@ -7,6 +7,8 @@
 
 pub mod age;
 pub mod ledger;
+#[doc(hidden)]
+pub mod loopback;
 pub mod manual;
 pub mod metrics;
 pub mod seed;
