@@ -38,6 +38,13 @@ releases() {
 
 release_commit() { releases | sed -n '$s/.*-//p'; }
 
+# Prints the seed of the tests' random choices: the first digits of the commit, or 1 outside Git.
+commit_seed() {
+  local commit
+  commit=$(git --git-dir "$root/.git" rev-parse --verify HEAD 2>/dev/null) || commit=1
+  echo $((16#${commit:0:8}))
+}
+
 # copy_checkout FOLDER: copies the files that Git does not ignore, with their uncommitted changes.
 copy_checkout() {
   mkdir -p "$1"

@@ -39,15 +39,12 @@ fn is_public_key(text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
 
     use super::*;
 
     const KEY: &str = "age14thv2xms48m9gr59n6rs4qjwtjxvkrpyhck43tewzufrqmg54gpsqpqnw6";
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
         #[test]
         fn every_typing_error_is_refused(at in 0..KEY.len(), typed in "[a-z0-9A é]{0,2}") {
             let text = format!("{}{typed}{}", &KEY[..at], &KEY[at + 1..]);

@@ -15,9 +15,15 @@ impl Seed {
         number("KVS_SEED").map(Self)
     }
 
-    /// Takes the given seed, or creates one. Prints it, so that a failure can be repeated.
+    /// The seed in `KVS_FIRST_SEED`, or a constant. `scripts/cargo` derives that variable from the commit, and
+    /// `scripts/rounds` draws a new one.
+    pub(crate) fn first() -> Self {
+        Self(number("KVS_FIRST_SEED").unwrap_or(1))
+    }
+
+    /// Takes the given seed, or else that of the commit. Prints it, so that a failure can be repeated.
     pub fn choose() -> Self {
-        let seed = Self::given().unwrap_or_else(|| Self(rand::random()));
+        let seed = Self::given().unwrap_or_else(Self::first);
         println!("seed {}; repeat with KVS_SEED={}", seed.0, seed.0);
         seed
     }

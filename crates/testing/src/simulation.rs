@@ -1,11 +1,11 @@
-//! Runs the trials of a simulation with random seeds.
+//! Runs the trials of a simulation with the seeds of this commit, and with those that once failed.
 
 use std::panic::{self, AssertUnwindSafe};
 use std::thread;
 
 use crate::seed::{self, Seed};
 
-/// The share of the longest trials, which run one new seed per round. Others run in proportion, and at least one.
+/// The share of the longest trials, which run one seed per round. Others run in proportion, and at least one.
 const FULL_SHARE: u64 = 60;
 /// The number of rounds without `KVS_ROUNDS`. Long runs belong to `scripts/rounds`.
 const ROUNDS: u64 = 6;
@@ -22,7 +22,13 @@ impl Simulation {
     /// Runs a trial with several seeds, `share` of them for every 60 rounds. Fails with the list of those that failed
     /// and the first error.
     pub fn each_seed(self, name: &str, share: u64, trial: impl Fn(u64) -> Result<String, String>) {
-        let seeds = self.seeds(name, share);
+        self.run(name, (seed::rounds(ROUNDS) * share).div_ceil(FULL_SHARE), trial);
+    }
+
+    /// The same with `count` seeds.
+    #[doc(hidden)]
+    pub fn run(self, name: &str, count: u64, trial: impl Fn(u64) -> Result<String, String>) {
+        let seeds = self.seeds(name, count);
         let mut failed = Vec::new();
         for seed in &seeds {
             match panic::catch_unwind(AssertUnwindSafe(|| trial(*seed))) {
@@ -44,16 +50,15 @@ impl Simulation {
         panic!("{name} failed with seeds {all:?}; `{command}` repeats the first: {error}");
     }
 
-    /// `KVS_SEED`, or all seeds that ever failed in this trial and a few new ones.
-    fn seeds(self, trial: &str, share: u64) -> Vec<u64> {
+    /// `KVS_SEED`, or all seeds that ever failed in this trial and `count` others.
+    fn seeds(self, trial: &str, count: u64) -> Vec<u64> {
         if let Some(Seed(given)) = Seed::given() {
             return vec![given];
         }
         let of_trial = |line: &str| line.strip_prefix(trial)?.strip_prefix(' ')?.parse().ok();
-        let first = u64::from(rand::random::<u32>());
-        let new = first..first + (seed::rounds(ROUNDS) * share).div_ceil(FULL_SHARE);
+        let Seed(first) = Seed::first();
         println!("{trial}: seeds from {first}");
-        self.failed.lines().filter_map(of_trial).chain(new).collect()
+        self.failed.lines().filter_map(of_trial).chain(first..first + count).collect()
     }
 
     /// The command that runs this test with one seed.

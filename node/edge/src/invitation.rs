@@ -250,7 +250,6 @@ impl fmt::Debug for Invitation {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
 
     use super::*;
 
@@ -276,8 +275,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
         #[test]
         fn a_changed_invitation_reads_back_or_is_refused_without_its_token(at in 0..TEXT.len(), new in ".{0,3}") {
             match Invitation::parse(&format!("{}{new}{}", &TEXT[..at], &TEXT[at + 1..])) {

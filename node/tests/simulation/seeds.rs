@@ -1,4 +1,4 @@
-//! Runs trials with new seeds, and with those in `seeds.txt`, which once failed.
+//! Runs trials with the seeds of this commit, and with those in `seeds.txt`, which once failed.
 
 use kvs_testing::simulation::Simulation;
 

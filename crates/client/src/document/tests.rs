@@ -3,7 +3,6 @@
 use std::fmt::Debug;
 
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::json;
 
@@ -232,8 +231,6 @@ fn any_json() -> impl Strategy<Value = serde_json::Value> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
     #[test]
     fn json_is_decoded_as_it_was_written(json in any_json()) {
         prop_assert_eq!(raw(&format!("{json:#}")).decode().ok(), Some(json.clone()));

@@ -157,7 +157,6 @@ fn without_brackets(text: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
 
     use super::*;
 
@@ -239,7 +238,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
         #[test]
         fn no_entry_disturbs_another(other in r"[ *.:/\[\]0-9a-fé,]{0,20}") {
             let exceptions = format!("{other},10.0.0.0/8,{other}");

@@ -214,7 +214,6 @@ fn entries<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<(Text, Text)>, D::E
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
 
     use super::*;
 
@@ -299,8 +298,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
         #[test]
         fn no_stage_reads_outside_the_folder(path in "(\\.\\.|\\.|/|a|é){0,6}", rest in "[-:{}\\[\\]&*a \n]{0,4}") {
             let stages = parse(&format!("stages: [{{prefix: a, from: ['{path}']}}]\n{rest}")).map(|manifest| manifest.stages);

@@ -136,7 +136,6 @@ fn run(name: &str, input: &str) -> io::Result<Output> {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
     use serde_json::json;
 
     use super::*;
@@ -189,8 +188,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
         #[test]
         fn a_file_is_recognised_by_its_mac_and_a_plain_value_is_never_quoted(
             name in "x[a-l_]{0,8}",

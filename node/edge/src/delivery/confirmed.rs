@@ -81,7 +81,6 @@ impl TryFrom<Grouped> for Confirmed {
 mod tests {
     use proptest::collection::vec;
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
 
     use super::*;
 
@@ -93,8 +92,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
         #[test]
         fn confirmations_read_back(edges in vec((any::<[u8; 8]>(), "[a-c]"), 0..20)) {
             let mut confirmed = Confirmed::default();

@@ -1,4 +1,4 @@
-//! The mirror under random faults. `KVS_ROUNDS` sets the number of seeds, and `KVS_SEED` the first.
+//! The mirror under random faults. `KVS_SEED` repeats a seed, and `KVS_ROUNDS` sets the number of seeds per test.
 
 mod conflicts;
 mod copies;
@@ -7,6 +7,7 @@ mod host;
 mod hub;
 mod ledger;
 mod prefixes;
+mod seeds;
 mod store;
 mod timelines;
 mod uploads;
@@ -14,56 +15,43 @@ mod world;
 
 use kvs_edge::is_within;
 
+use crate::seeds::each_seed;
 use crate::store::Node;
 use crate::world::{DAY, Edge, PULLED, PUSHED, Simulation};
 
-const ONCE_FAILED: [u64; 6] = [503_581, 503_773, 504_174, 504_408, 509_494, 375_816_245];
-
 #[test]
 fn edges_and_their_hub_end_with_the_last_writes_of_each_owner() {
-    run_seeds(100, &ONCE_FAILED, trial);
+    each_seed("faults", 100, trial);
 }
 
 #[test]
 fn edges_follow_changed_prefixes_and_keep_the_keys_of_their_clients() {
-    run_seeds(30, &[], prefixes::trial);
+    each_seed("prefixes", 30, prefixes::trial);
 }
 
 #[test]
 fn assigned_pushes_upload_no_local_key_and_strand_no_write() {
-    run_seeds(30, &[], uploads::trial);
+    each_seed("uploads", 30, uploads::trial);
 }
 
 #[test]
 fn snapshots_and_clones_undo_nothing_at_the_hub() {
-    run_seeds(30, &[], copies::trial);
+    each_seed("copies", 30, copies::trial);
 }
 
 #[test]
 fn every_write_survives_or_is_overwritten_knowingly_or_listed_as_a_conflict() {
-    run_seeds(50, &[97, 460, 689, 1_971], conflicts::trial);
+    each_seed("conflicts", 50, conflicts::trial);
 }
 
 #[test]
 fn nodes_of_an_edge_that_join_apart_discard_nothing_silently() {
-    run_seeds(50, &[], conflicts::first_contact_trial);
+    each_seed("first-contact", 50, conflicts::first_contact_trial);
 }
 
 #[test]
 fn no_edge_has_half_of_a_deployment_without_a_warning() {
-    run_seeds(50, &[], deployments::trial);
-}
-
-fn run_seeds(rounds: u64, once_failed: &[u64], trial: fn(u64)) {
-    let number = |name, default| std::env::var(name).map_or(default, |text| text.parse().unwrap());
-    let first: u64 = number("KVS_SEED", 0);
-    let seeds = (first..first + number("KVS_ROUNDS", rounds)).chain(once_failed.iter().copied());
-    let failed: Vec<u64> =
-        seeds.filter(|seed| std::panic::catch_unwind(|| trial(*seed)).is_err()).collect();
-    assert!(
-        failed.is_empty(),
-        "the seeds {failed:?} failed; `KVS_SEED=… scripts/rounds edges 1` repeats one"
-    );
+    each_seed("deployments", 50, deployments::trial);
 }
 
 fn trial(seed: u64) {

@@ -1,6 +1,5 @@
 use kvs_client::Value;
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 use serde_json::{Value as Json, json};
 
 use super::*;
@@ -81,8 +80,6 @@ fn any_json() -> impl Strategy<Value = Json> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
     #[test]
     fn exported_yaml_is_read_back(value in any_json()) {
         let written = document::yaml(&value.to_string());

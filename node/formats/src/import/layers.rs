@@ -76,7 +76,6 @@ fn is_segment(above: &str, name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
     use serde_json::{Value, json};
 
     use super::*;
@@ -108,8 +107,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
         #[test]
         fn layers_without_null_merge_like_patches(layers in [document(), document(), document()]) {
             let [a, b, c] = layers.map(|layer| layer.to_string());

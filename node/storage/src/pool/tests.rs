@@ -2,7 +2,6 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use kvs_core::UserId;
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 
 use super::*;
 
@@ -61,8 +60,6 @@ fn a_small_request_passes_a_large_one_unless_its_user_holds_more() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
     #[test]
     fn no_order_of_requests_and_cancellations_loses_or_exceeds_anything(
         steps in prop::collection::vec((0..3_u8, 0..3_u128, 1..12_usize), 0..60),

@@ -42,14 +42,12 @@ fn elements(mut der: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
     use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, CodeSigning, ServerAuth};
     use rcgen::{CertificateParams, KeyPair};
 
     use super::*;
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
         #[test]
         fn the_usage_is_found_in_certificates_of_any_size(
             names in prop::collection::vec("[a-z]{1,60}", 0..20),

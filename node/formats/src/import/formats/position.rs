@@ -162,7 +162,6 @@ impl Outline {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
 
     use super::*;
 
@@ -200,8 +199,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
         #[test]
         fn any_text_gives_one_of_its_lines(text in "(a|é|\"a\"|: |=|&a |\\*a|<<|- |[{}\\[\\], \n]){0,12}", path in "[a0](/[a0]){0,2}") {
             for syntax in [Syntax::Json, Syntax::Yaml, Syntax::Toml] {

@@ -161,7 +161,6 @@ pub fn repeated_name(json: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
 
     use super::*;
 
@@ -188,8 +187,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
         #[test]
         fn a_file_is_refused_or_keeps_its_bytes(text in "[a1é\"\\\\:=,{}\\[\\] \n-]{0,16}") {
             repeated_name(&text);

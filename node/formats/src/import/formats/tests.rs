@@ -1,6 +1,5 @@
 use proptest::collection::vec;
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 
 use super::*;
 use crate::import::keys::Keys;
@@ -630,8 +629,6 @@ fn a_text_that_fits_several_formats_or_none_has_no_format() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
     /// No parser panics, and all come to an end.
     #[test]
     fn any_text_is_read_or_refused(

@@ -1,7 +1,6 @@
 mod position;
 
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 use uuid::Uuid;
 
 use super::load::{CATCH_UP, RELOAD_WHILE_BEHIND};
@@ -298,8 +297,6 @@ fn only_the_oldest_deletes_are_forgotten() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
     #[test]
     fn each_key_ends_with_its_newest_change_in_any_order(
         events in prop::collection::vec(("[a-c]", 1..12_u64, any::<bool>()), 0..30),

@@ -39,7 +39,6 @@ fn take_from_query(uri: &mut Uri) -> Option<Vec<u8>> {
 mod tests {
     use http::Request;
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
 
     use super::*;
 
@@ -66,8 +65,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
         #[test]
         fn no_query_keeps_a_token(before in "[a-z=&%?]{0,12}", after in "[a-z=&%?]{0,12}") {
             let (uri, _) = moved(&format!("/k?{before}&token=SECRET{after}"), "");

@@ -106,13 +106,10 @@ fn is_version(name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
 
     use super::*;
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
         #[test]
         fn a_number_is_json_with_the_same_digits(text in "-?[01.,]{0,9}") {
             let digits = |text: &str| text.replace(['.', ','], "");
