@@ -9,6 +9,7 @@ mod home;
 mod machine;
 pub(crate) mod namespace;
 mod network;
+mod pauses;
 mod process;
 mod program;
 mod requests;

@@ -9,7 +9,7 @@ use std::thread::{self, JoinHandle};
 
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
-use super::wait;
+use super::{signal, wait};
 
 /// Precedes the address in what a node prints when it is ready.
 const READY: &str = " is ready at http://";
@@ -121,10 +121,10 @@ impl Process {
     /// Freezes it while `during` runs. Its sockets stay open and take what is sent to them.
     pub(crate) async fn frozen<T>(&self, during: impl Future<Output = T>) -> T {
         let pid = Pid::from_child(&self.child);
-        kill_process(pid, Signal::STOP).unwrap();
+        signal(pid.as_raw_pid(), Signal::STOP);
         waitid(WaitId::Pid(pid), WaitIdOptions::STOPPED).unwrap();
         let result = during.await;
-        kill_process(pid, Signal::CONT).unwrap();
+        signal(pid.as_raw_pid(), Signal::CONT);
         result
     }
 

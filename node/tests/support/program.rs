@@ -6,7 +6,7 @@ use std::process::Command;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::Process;
+use super::{Process, pauses};
 
 /// The path of the program under test.
 pub(crate) const KVS: &str = env!("CARGO_BIN_EXE_kvs");
@@ -37,6 +37,7 @@ pub(super) fn command(program: impl AsRef<OsStr>) -> Command {
     for name in names.filter(|name| name.to_string_lossy().starts_with("KVS")) {
         command.env_remove(name);
     }
+    pauses::include(&mut command);
     command
 }
 
@@ -48,5 +49,6 @@ pub(crate) fn import(file: &Path, node: &Process) {
 
 /// Sends a signal to a process that the test started.
 pub(crate) fn signal(pid: i32, signal: Signal) {
+    pauses::note(pid, signal);
     kill_process(Pid::from_raw(pid).unwrap(), signal).unwrap();
 }
