@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use kvs_types::{Key, ScopeSet};
 
-use crate::crd::{ConfigItem, ConfigSource, KvsConfigMap, ObjectKind};
+use crate::crd::{ConfigItem, ConfigSource, KvsConfigMap, ObjectKind, Site};
 use crate::ready::ReadyCondition;
 
 pub use self::object::{HASH, ObjectStep, Store, check_type, data_of, next, release};
@@ -206,6 +206,16 @@ pub fn key_changes(
         put: changed.into_iter().map(|(key, value)| (whole(key), value.clone())).collect(),
         delete: obsolete.into_iter().map(whole).collect(),
     })
+}
+
+/// The same at a site. Only the owner writes, since sites with different objects would overwrite each other forever.
+pub fn key_changes_at(
+    site: Option<&Site>,
+    map: &KvsConfigMap,
+    data: &Data,
+    values: &Values,
+) -> Result<KeyChanges, ReadyCondition> {
+    key_changes_beside(other_writer(site, map, []), map, data, values)
 }
 
 /// The same, unless there is [another writer](other_writer).

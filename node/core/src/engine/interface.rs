@@ -376,8 +376,10 @@ pub trait Host: Replica {
         nodes: &[NodeRecord],
     ) -> Result<(), Self::Error>;
 
-    /// Writes the record that this node has left, in the same way.
-    fn write_departure(&mut self, member: &Member, handover: Handover) -> Result<(), Self::Error>;
+    /// Writes the record that this node has left, in the same way. By default it omits the handover, as release 0.3 did.
+    fn write_departure(&mut self, member: &Member, _handover: Handover) -> Result<(), Self::Error> {
+        self.write_members(std::slice::from_ref(member), &[])
+    }
 
     /// Writes `seen` as the [receipt](Member::receipt) of each member, in the same way.
     fn write_receipts(&mut self, members: &[Member], seen: &Seen) -> Result<(), Self::Error>;

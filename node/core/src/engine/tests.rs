@@ -20,7 +20,7 @@ use crate::clock::{Timestamp, UnixMillis};
 use crate::digest::{Summary, TreePosition};
 use crate::format::Format;
 use crate::key::RecordId;
-use crate::members::{Handover, Member, NodeRecord};
+use crate::members::{Member, NodeRecord};
 use crate::reconciliation::{IndexRow, Reconciler, Replica};
 use crate::seen::{Interval, Seen};
 use crate::version::Version;
@@ -145,10 +145,6 @@ impl Host for Empty {
             self.members.insert_node(record.clone());
         }
         Ok(())
-    }
-
-    fn write_departure(&mut self, member: &Member, _: Handover) -> Result<(), Infallible> {
-        self.write_members(std::slice::from_ref(member), &[])
     }
 
     fn write_receipts(&mut self, _: &[Member], seen: &Seen) -> Result<(), Infallible> {

@@ -13,6 +13,7 @@ use kvs_storage::clock::NodeClock;
 use kvs_storage::digest::{self, Digest};
 use kvs_storage::local::cluster::expects_members;
 use kvs_storage::local::{self, Identity, LocalState};
+use kvs_storage::pool::Pool;
 use kvs_storage::quotas::Quotas;
 use kvs_storage::records::{KeyLists, MetaKeys};
 use kvs_storage::store::{Batch, Column, Flush, OpenError, Store, StoreError};
@@ -64,7 +65,7 @@ impl Opened {
         store.last(Column::Data)?;
         auth::stored(store, UnixMillis(0))?;
         MetaKeys::load(store)?;
-        Schemas::load(store)?;
+        Schemas::load(store, Pool::new(1, 1))?;
         Quotas::load(store)?;
         Deployments::load(store)?;
         Edges::load(store).map(drop)
@@ -89,10 +90,10 @@ impl Opened {
         let tail = Arc::new(recent_writes(&state, &settings));
         let authenticator = Arc::new(authenticator(&settings, &*store, clock.clone())?);
         let metadata = Arc::new(MetaKeys::load(&*store)?);
-        let schemas = Arc::new(Schemas::load(&*store)?);
         let edges = Arc::new(Edges::resume(&*store, state.clock_floor, Some(clock.clone()))?);
         let deployments = Arc::new(Deployments::load(&*store)?);
         let (pools, quotas) = (Pools::new(&settings), Arc::new(Quotas::load(&*store)?));
+        let schemas = Arc::new(Schemas::load(&*store, pools.schema_checks.clone())?);
         rebuild(&store, &digest, &state)?;
         let (writer, thread) = writer::start(WriterParts {
             store: store.clone(),

@@ -43,19 +43,22 @@ fn an_instance_without_a_lock_has_crashed_until_its_files_are_removed() {
     assert_eq!(registry.state(&name).unwrap(), State::Absent);
 }
 
-#[test]
-fn a_released_lock_leaves_no_files() {
-    let home = tempfile::tempdir().unwrap();
-    let (registry, name) = (Registry::below(home.path()), name("node1"));
-    let mut lock = InstanceLock::acquire(&registry, &name).unwrap();
-    let record = InstanceRecord {
+fn record() -> InstanceRecord {
+    InstanceRecord {
         config: "/a/node1.yaml".into(),
         data_dir: "/a/data".into(),
         url: "http://127.0.0.1:1".into(),
         started: 7,
         longest_drain: 10_000,
-    };
-    lock.publish(&record).unwrap();
+    }
+}
+
+#[test]
+fn a_released_lock_leaves_no_files() {
+    let home = tempfile::tempdir().unwrap();
+    let (registry, name) = (Registry::below(home.path()), name("node1"));
+    let lock = InstanceLock::acquire(&registry, &name).unwrap();
+    lock.publish(&record()).unwrap();
     lock.release().unwrap();
     assert!(registry.names().unwrap().is_empty());
     assert!(!registry.record_file(&name).exists());
@@ -66,8 +69,10 @@ fn deleted_files_are_restored_unless_the_home_folder_is_gone() {
     let home = tempfile::tempdir().unwrap();
     let (registry, name) = (Registry::below(home.path()), name("node1"));
     let mut lock = InstanceLock::acquire(&registry, &name).unwrap();
+    lock.publish(&record()).unwrap();
     std::fs::remove_dir_all(home.path().join(".kvs")).unwrap();
     lock.restore().unwrap();
+    assert!(registry.record_file(&name).exists());
     assert_eq!(registry.names().unwrap(), std::slice::from_ref(&name));
     std::fs::remove_dir_all(home.path()).unwrap();
     let _failed = lock.restore();

@@ -3,7 +3,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::*;
-use crate::crd::{DeploymentStatus, KvsConfigMapStatus, Site};
+use crate::crd::{DeploymentStatus, KvsConfigMapStatus};
 use crate::status::time;
 
 const NOW: UnixMillis = UnixMillis(1_000_000);
@@ -388,7 +388,7 @@ fn only_the_owner_site_writes_keys() {
     let writes = |name: &str, owner: Option<&str>, values: &Values| {
         let site = Site { name: name.into(), join: name != "fra", ..Site::default() };
         let map = map(json!({ "source": "configMap", "ownerSite": owner }));
-        let changes = key_changes_beside(other_writer(Some(&site), &map, []), &map, &data, values);
+        let changes = key_changes_at(Some(&site), &map, &data, values);
         changes.map(|changes| changes.put.len()).map_err(|ready| ready.reason)
     };
     for (owner, writer, other) in [(None, "fra", "iad"), (Some("iad"), "iad", "fra")] {
