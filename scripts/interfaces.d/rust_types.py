@@ -25,7 +25,21 @@ class Interface:
         self.origins = {int(id): it for id, it in content["paths"].items()}
         # The ids of all items that are offered to callers, by each path that leads to them.
         self.items = dict(self.walk(content["root"], (), ()))
+        # Callers also use the members of a struct that a result or a field has, even if no path leads to it.
+        while found := self.structs_without_path():
+            self.items |= found
         self.names: dict[int, ItemPath] = {}
+
+    def structs_without_path(self) -> dict[ItemPath, int]:
+        known = set(self.items.values()) & self.index.keys()
+        used = set(mentioned([self.index[id]["inner"] for id in known]))
+        return {
+            path: member
+            for id in sorted((used & self.index.keys()) - known)
+            if self.is_offered(id) and "struct" in self.index[id]["inner"]
+            for path, member in self.walk(id, (self.index[id]["name"],), ())
+            if path not in self.items and not needs_path(self.index[member])
+        }
 
     def walk(
         self, id: int, path: ItemPath, parents: tuple[int, ...]
@@ -149,6 +163,14 @@ class Interface:
 def parts(item: Json) -> tuple[str, Any]:
     [(kind, inner)] = item["inner"].items()
     return kind, inner
+
+
+def needs_path(member: Json) -> bool:
+    """Whether a member of a type is out of reach for a caller that has only a value of that type."""
+    kind, inner = parts(member)
+    if kind == "function":
+        return all(name != "self" for name, _ in inner["sig"]["inputs"])
+    return kind == "assoc_const"
 
 
 def ids_within(inner: Any) -> Iterator[int]:
