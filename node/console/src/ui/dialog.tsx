@@ -1,6 +1,6 @@
 // A question or form in front of the page. The browser keeps the focus within it, and Escape closes it.
 import type { ComponentChildren } from "preact";
-import { useEffect, useId, useRef } from "preact/hooks";
+import { useEffect, useId, useLayoutEffect, useRef } from "preact/hooks";
 import { Failure } from "./parts";
 import type { Action } from "./resource";
 
@@ -19,10 +19,11 @@ interface Props {
 export function Dialog({ title, onClose, submit, action, disabled, danger, wide, children }: Props) {
   const dialog = useRef<HTMLDialogElement>(null);
   const id = useId();
-  useEffect(() => {
+  useEffect(() => dialog.current?.showModal(), []);
+  // The cleanup of `useEffect` runs a frame late, and would take the focus from a field that has got it meanwhile.
+  useLayoutEffect(() => {
     const shown = dialog.current;
     const before = document.activeElement;
-    shown?.showModal();
     return () => {
       shown?.close();
       if (before instanceof HTMLElement) before.focus();

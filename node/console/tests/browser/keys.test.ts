@@ -166,6 +166,22 @@ test("a key is found by typing a part of its name", async () => {
   await close(page);
 });
 
+test("a dialog that has closed does not take the focus back later", async () => {
+  const page = await open(node, "#/keys");
+  await button(page, "New key").click();
+  const focused = await button(page, "Cancel").evaluate(async (cancel: HTMLElement) => {
+    const nextFrame = () => new Promise((resolve) => requestAnimationFrame(() => setTimeout(resolve)));
+    cancel.click();
+    while (cancel.isConnected) await Promise.resolve();
+    const opener = document.activeElement?.textContent;
+    document.querySelector<HTMLElement>("[role=combobox]")?.focus();
+    await nextFrame().then(nextFrame);
+    return [opener, document.activeElement?.role];
+  });
+  expect(focused).toEqual(["New key", "combobox"]);
+  await close(page);
+});
+
 test("a key is found at any level below the folder that is typed", async () => {
   for (const key of ["deep/a/b/lantern", "deep/lantern", "deep/Lanterns/x", "lantern"]) node.kvs("put", key, "1");
   const page = await open(node, "#/keys");
