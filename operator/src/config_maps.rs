@@ -338,10 +338,17 @@ fn unavailable(cluster: &str, error: &ClientError) -> ReadyCondition {
 
 #[cfg(test)]
 mod tests {
-    use http::{Request, StatusCode};
+    use http::{Method, Request, StatusCode};
     use kube::client::Body;
     use kube::runtime::reflector;
+    use kvs_client::{Client, Subscriber, SubscriberEvent};
+    use tokio::sync::mpsc::unbounded_channel;
+    use uuid::Uuid;
+    use wiremock::matchers::{any, query_param};
+    use wiremock::{Mock, MockServer, ResponseTemplate};
 
+    use super::connections::tests::connect;
+    use super::copies::tests::follow;
     use super::*;
     use crate::context::tests::{answer, test_context};
 
@@ -400,5 +407,87 @@ mod tests {
             let data = config_map::data_of(map.spec.kind, &object);
             assert_eq!(data, [("a".to_owned(), b"1".to_vec())].into());
         }
+    }
+
+    /// A node that has the keys `shop/kept` and `shop/gone`, and no change after the cursor `saved`.
+    async fn node(is_behind: bool) -> MockServer {
+        let put = |name| {
+            let data = json!({
+                "op": "put", "key": format!("shop/{name}"), "uuid": Uuid::nil(), "timestamp": 1,
+                "origin": Uuid::nil(), "expires": null, "cursor": "own", "order": "1", "data": "1",
+            });
+            format!("event: put\ndata: {data}\n\n")
+        };
+        let end = "event: caught-up\nid: own\ndata: {\"whole\":true}\n\n";
+        let stream = ResponseTemplate::new(200)
+            .set_body_raw(put("kept") + &put("gone") + end, "text/event-stream")
+            .append_header("preference-applied", "settle=10, store=any");
+        let page = json!({ "items": [], "total": 0, "cursor": "own", "behind": is_behind });
+        let node = MockServer::builder().start().await;
+        Mock::given(query_param("after", "start")).respond_with(stream).mount(&node).await;
+        let page = ResponseTemplate::new(200).set_body_json(page);
+        Mock::given(any()).respond_with(page).mount(&node).await;
+        node
+    }
+
+    /// Lets an operator that has just started compare an object with a node. Returns the reason of its condition, and its
+    /// patch of the object.
+    async fn sync_after_restart(object: Value, node: &MockServer) -> (&'static str, Value) {
+        let (sender, mut patches) = unbounded_channel();
+        let ctx = test_context(move |request: Request<Body>| {
+            let (sender, object) = (sender.clone(), object.clone());
+            async move {
+                if request.method() == Method::GET {
+                    let list = json!({ "metadata": {}, "items": [object] });
+                    return Ok(answer(StatusCode::OK, &list));
+                }
+                sender.send(request.into_body().collect_bytes().await?)?;
+                Ok(answer(StatusCode::OK, &object))
+            }
+        });
+        let spec = serde_json::from_value(json!({ "cluster": "db", "prefix": "shop" })).unwrap();
+        let mut map = KvsConfigMap::new("web", spec);
+        map.metadata.uid = Some("u".to_owned());
+        let client = Client::new(&node.uri(), None).unwrap();
+        let (connections, _changed) = Connections::new(reflector::store().0);
+        let copies = connect(&connections, &map, client.clone()).await.copies;
+        let (mut subscriber, mut follow) = (Subscriber::default(), follow(&client));
+        copies.read(&client, &map).await.unwrap();
+        copies.reload(&mut subscriber);
+        while !matches!(subscriber.next(&mut follow).await, SubscriberEvent::Loaded) {}
+        copies.publish(&subscriber, |_name| true);
+
+        let applier = &Applier::new();
+        let reconciler =
+            ConfigMapReconciler { map: &map, ctx: &ctx, connections: &connections, applier };
+        match Box::pin(reconciler.sync()).await {
+            Ok(Synced { ready, .. }) | Err(SyncError::NotReady(ready)) => {
+                (ready.reason, serde_json::from_slice(&patches.try_recv().unwrap()).unwrap())
+            }
+            Err(error) => panic!("{error}"),
+        }
+    }
+
+    #[tokio::test]
+    async fn a_deleted_key_does_not_return_from_a_node_that_is_behind_the_object() {
+        const CURSOR: &str = "kvs.kalzu.dev/cursor";
+        let object = json!({
+            "metadata": {
+                "name": "web", "annotations": { CURSOR: "saved" },
+                "ownerReferences": [{ "apiVersion": "", "kind": "KvsConfigMap", "name": "web", "uid": "u" }],
+            },
+            "data": { "kept": "1" },
+        });
+        let (reason, patch) = sync_after_restart(object.clone(), &node(true).await).await;
+        let cursor = &patch["metadata"]["annotations"][CURSOR];
+        assert_eq!((reason, &patch["data"], cursor), ("StoreOlder", &Value::Null, &Value::Null));
+
+        // At a node that lacks nothing, the key must be new.
+        let (reason, patch) = sync_after_restart(object, &node(false).await).await;
+        let cursor = &patch["metadata"]["annotations"][CURSOR];
+        assert_eq!(
+            (reason, &patch["data"], cursor),
+            ("InSync", &json!({ "gone": "1" }), &json!("own"))
+        );
     }
 }

@@ -427,7 +427,7 @@ impl Follower {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use futures_util::StreamExt as _;
     use http::StatusCode;
     use kube::runtime::{reflector, watcher};
@@ -459,6 +459,30 @@ mod tests {
             writer.apply_watcher_event(&watcher::Event::Apply(map));
         }
         maps
+    }
+
+    /// Gives the cluster of a `KvsConfigMap` a connection that has no stream of changes.
+    pub(in crate::config_maps) async fn connect(
+        connections: &Connections,
+        map: &KvsConfigMap,
+        client: Client,
+    ) -> Source {
+        let source = Source {
+            client: watch::channel(client).1,
+            token: None,
+            store: config_map::Store {
+                node: Uuid::nil(),
+                members: [].into(),
+                timestamps: Timestamps::new(),
+                cursor: None,
+            },
+            site: None,
+            copies: Arc::default(),
+            end: CancellationToken::new(),
+        };
+        connections.attempt(&ClusterName::of(map)).lock().await.connection =
+            Some(Connection { source: source.clone(), scopes: Vec::new(), _tasks: JoinSet::new() });
+        source
     }
 
     fn follower(maps: Maps) -> (Follower, UnboundedReceiver<Trigger>) {
@@ -533,25 +557,8 @@ mod tests {
         });
         let maps = maps(&[("db", "shop"), ("db", "home")]);
         let (connections, changed) = Connections::new(maps.clone());
-        let cluster = ClusterName { namespace: "a".into(), name: "db".into() };
-        let end = CancellationToken::new();
-        end.cancel();
-        let source = Source {
-            client: watch::channel(client(FIRST)).1,
-            token: None,
-            store: config_map::Store {
-                node: Uuid::nil(),
-                members: [].into(),
-                timestamps: Timestamps::new(),
-                cursor: None,
-            },
-            site: None,
-            copies: Arc::default(),
-            end,
-        };
-        connections.attempt(&cluster).lock().await.connection =
-            Some(Connection { source, scopes: Vec::new(), _tasks: JoinSet::new() });
         let map = maps.state()[0].0.clone().unwrap();
+        connect(&connections, &map, client(FIRST)).await.end.cancel();
         assert!(connections.source(&ctx, &map).await.is_err());
         let mut names: Vec<_> = changed.take(2).map(|trigger| trigger.name).collect().await;
         names.sort_unstable();

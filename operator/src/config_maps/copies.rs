@@ -155,7 +155,7 @@ impl Current {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use futures_util::FutureExt as _;
     use futures_util::future::BoxFuture;
     use kvs_client::{Endpoint, Endpoints, Follow, SubscriberEvent};
@@ -172,6 +172,10 @@ mod tests {
         fn list(&self) -> BoxFuture<'_, Result<Vec<Endpoint>, String>> {
             async { Ok(vec![Endpoint::new("node", self.0.clone())]) }.boxed()
         }
+    }
+
+    pub(in crate::config_maps) fn follow(client: &Client) -> Follow {
+        Follow::new(Arc::new(OneNode(client.clone())), client)
     }
 
     fn put(version: u8, text: &str) -> String {
@@ -202,8 +206,7 @@ mod tests {
         let client = Client::new(&node.uri(), None).unwrap();
         let spec = serde_json::from_value(json!({ "cluster": "db", "prefix": "shop" })).unwrap();
         let (map, copies) = (KvsConfigMap::new("web", spec), Copies::default());
-        let (mut subscriber, mut follow) =
-            (Subscriber::default(), Follow::new(Arc::new(OneNode(client.clone())), &client));
+        let (mut subscriber, mut follow) = (Subscriber::default(), follow(&client));
 
         copies.read(&client, &map).await.unwrap();
         copies.reload(&mut subscriber);
