@@ -1,5 +1,5 @@
 use std::collections::HashMap;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{Ipv4Addr, Ipv6Addr};
 use std::sync::Mutex;
 use std::sync::atomic::Ordering;
 
@@ -8,6 +8,7 @@ use futures_util::future::BoxFuture;
 use kvs_core::failure_detector::{BootId, Incarnation};
 use kvs_core::seal::Sealer;
 use kvs_system::time::SystemClock;
+use kvs_testing::loopback;
 use tokio::time::timeout;
 
 use super::*;
@@ -53,15 +54,17 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// Starts a node that knows the seeds' ports.
+    /// Starts a node that knows the seeds' ports. No other test gets its address, to which the others still send after its end.
     fn node(&self, number: u8, seeds: &[&Node]) -> Node {
-        self.node_on(Ipv4Addr::LOCALHOST.into(), number, seeds)
+        self.node_on(loopback::address(), number, seeds)
     }
 
-    fn node_on(&self, bind_to: IpAddr, number: u8, seeds: &[&Node]) -> Node {
-        let socket = bind(SocketAddr::from((bind_to, 0))).unwrap();
-        let port = socket.local_addr().unwrap().port();
-        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+    fn node_on(&self, bind_to: SocketAddr, number: u8, seeds: &[&Node]) -> Node {
+        let socket = bind(bind_to).unwrap();
+        let mut address = socket.local_addr().unwrap();
+        if address.ip().is_unspecified() {
+            address.set_ip(Ipv4Addr::LOCALHOST.into());
+        }
         let me = info(number, address);
         let seeds = seeds.iter().map(|seed| format!("peer://{}", seed.address).parse().unwrap());
         let shutdown = self.shutdown.child_token();
@@ -69,7 +72,8 @@ impl Cluster {
             socket,
             me,
             seeds: seeds.collect(),
-            gossip_interval: Duration::from_millis(100),
+            // A node that is silent for four intervals counts as down, which a busy machine must not cause.
+            gossip_interval: Duration::from_millis(500),
             ring: KeyRing::new(CLUSTER, &SECRET, &[]),
             pull: Arc::new(self.ports.clone()),
             clock: Arc::new(SystemClock),
@@ -177,7 +181,7 @@ async fn three_nodes_find_each_other_through_one_seed_and_see_one_leave() {
 async fn a_socket_for_both_families_reaches_addresses_of_ipv4() {
     let cluster = Cluster::default();
     let a = cluster.node(1, &[]);
-    let b = cluster.node_on(Ipv6Addr::UNSPECIFIED.into(), 2, &[&a]);
+    let b = cluster.node_on((Ipv6Addr::UNSPECIFIED, 0).into(), 2, &[&a]);
     a.sees(&[(2, UP)]).await;
     b.until(|view| view.has_contact).await;
     // Both know each other from the pull alone, which is not a datagram.

@@ -147,6 +147,9 @@ fn is_zero(bytes: &[u8]) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use rand::rngs::StdRng;
+    use rand::{RngExt as _, SeedableRng as _};
+
     use super::*;
     use crate::store::{Batch, Column, Flush, Read as _, RocksOptions, RocksStore, Store as _};
 
@@ -154,8 +157,9 @@ mod tests {
     fn written(sizes: &[usize]) -> (tempfile::TempDir, PathBuf) {
         let dir = tempfile::tempdir().unwrap();
         let store = RocksStore::open(dir.path(), &RocksOptions::SMALL).unwrap();
+        let mut noise = StdRng::seed_from_u64(0);
         for (number, size) in sizes.iter().enumerate() {
-            let value: Vec<u8> = (0..*size).map(|_| rand::random()).collect();
+            let value: Vec<u8> = (0..*size).map(|_| noise.random()).collect();
             let mut batch = Batch::default();
             batch.put(Column::Data, &number.to_be_bytes(), &value);
             store.write(&batch, Flush::Synced).unwrap();

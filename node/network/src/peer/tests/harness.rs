@@ -259,6 +259,13 @@ pub(super) async fn until(what: &str, mut condition: impl FnMut() -> bool) {
     assert!(waited.is_ok(), "waited in vain until {what}");
 }
 
+/// Moves the clock forward. A limit can then be so long that it never passes by chance.
+pub(super) async fn skip(time: Duration) {
+    tokio::time::pause();
+    tokio::time::advance(time).await;
+    tokio::time::resume();
+}
+
 pub(super) async fn within_deadline<T>(future: impl Future<Output = T>) -> T {
     tokio::time::timeout(DEADLINE, future).await.unwrap()
 }

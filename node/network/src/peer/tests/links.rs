@@ -10,13 +10,12 @@ use kvs_core::wire::Presence;
 use kvs_load::proxy::{Line, Proxy};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
-use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::harness::{
     LARGE, MESSAGE, Probe, cluster, error_reply, node, node_credentials, operator_credentials,
-    within_deadline,
+    until, within_deadline,
 };
 use crate::peer::link::{Link, LinkAcceptor, LinkEndpoint, LinkPort};
 use crate::peer::{Callers, Credentials, PeerClient, PeerConnection, PeerLimits, PeerRoute, Trust};
@@ -146,18 +145,20 @@ async fn a_slow_transfer_keeps_a_link_open_and_silence_closes_both_ends() {
     }
 }
 
-/// With the window of the peer port, this would take 32 round trips.
+/// What arrives before the receiver has read anything is what can be in flight. On the peer port, that is 1 MiB.
 #[tokio::test]
 async fn streams_in_both_directions_have_megabytes_in_flight() {
-    let round_trip = Duration::from_millis(300);
-    let mut port = Port::open(Line { round_trip, ..Line::default() }, None);
-    let (ends, began) = (port.link().await, Instant::now());
+    // 100 Mbit/s for a round trip of 300 ms, twice, since HTTP/2 renews a window once half of it is used.
+    const IN_FLIGHT: u64 = 7_500_000;
+    let mut port = Port::open(Line::default(), None);
+    let ends = port.link().await;
     let receive = async |end: &End| {
         let mut messages = end.connection.stream(PeerRoute::Stream, "x".into()).await.unwrap();
+        let (_site, traffic) = end.endpoint.client.metrics.links().pop_first().unwrap();
+        until("megabytes arrive", || traffic.received.load(Ordering::Relaxed) >= IN_FLIGHT).await;
         for number in 0..(32 << 20) / MESSAGE as u64 {
             assert_eq!(messages.next().await.unwrap().unwrap()[..8], number.to_be_bytes());
         }
     };
     tokio::join!(receive(&ends[0]), receive(&ends[1]));
-    assert!(began.elapsed() < round_trip * 24, "{:?}", began.elapsed());
 }

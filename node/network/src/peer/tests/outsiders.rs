@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::Method;
+use kvs_testing::loopback;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use super::harness::{
     RawClient, Site, error_reply, node, node_credentials, operator_credentials, send, sized_body,
-    tls, tls12_hello, trusting_config, until, within_deadline,
+    skip, tls, tls12_hello, trusting_config, until, within_deadline,
 };
 use crate::peer::{
     PeerClient, PeerError, PeerLimits, PeerName, PeerRole, PeerRoute, RefusalReason,
@@ -140,11 +141,15 @@ async fn a_disconnect_during_the_handshake_is_counted() {
 
 #[tokio::test]
 async fn a_slow_handshake_is_aborted() {
-    let limits = PeerLimits { handshake: Duration::from_millis(50), ..PeerLimits::default() };
+    let handshake = Duration::from_hours(1);
+    let limits = PeerLimits { handshake, ..PeerLimits::default() };
     let site = Site::with(node_credentials(1, &[7]), limits);
     let hello = tls12_hello();
     let mut stream = TcpStream::connect(site.address).await.unwrap();
     stream.write_all(&hello[..9]).await.unwrap();
+    // Connections are accepted in their order, so the time for the slow one runs after this.
+    site.still_replies(&[7]).await;
+    skip(handshake).await;
     assert_eq!(within_deadline(stream.read(&mut [0])).await.unwrap_or(0), 0, "closed");
     site.wait_for_refusals(RefusalReason::Slow, 1).await;
     site.still_replies(&[7]).await;
@@ -152,9 +157,12 @@ async fn a_slow_handshake_is_aborted() {
 
 #[tokio::test]
 async fn a_connection_without_a_certificate_is_closed_after_a_while() {
-    let limits = PeerLimits { handshake: Duration::from_millis(500), ..PeerLimits::default() };
+    // The client itself would close the connection after twice this time of silence.
+    let handshake = PeerLimits::default().ping;
+    let limits = PeerLimits { handshake, ..PeerLimits::default() };
     let site = Site::with(node_credentials(1, &[7]), limits);
     let connection = site.anonymous().connect(site.address, None).await.unwrap();
+    skip(handshake).await;
     within_deadline(connection.closed()).await;
     assert!(connection.is_closed());
 }
@@ -235,7 +243,7 @@ async fn errors_of_the_handler_are_counted_and_returned() {
 async fn an_unreachable_address_and_one_without_a_node_have_errors_of_their_own() {
     let site = Site::start(&[7]);
     let client: PeerClient = site.client(node_credentials(2, &[7]));
-    let gone = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let gone = loopback::address();
     let error = client.connect(gone, None).await.unwrap_err();
     assert!(matches!(error, PeerError::Unreachable { address, .. } if address == gone), "{error}");
 

@@ -1,8 +1,8 @@
 //! Verifying a log names the first entry that was tampered with.
 
 use kvs_core::audit::Tampered;
-use rand::rngs::StdRng;
-use rand::{RngExt as _, SeedableRng as _};
+use kvs_testing::seed::Seed;
+use rand::RngExt as _;
 
 use super::*;
 
@@ -60,11 +60,8 @@ fn cut(site: &Site, size: u64, with_end: bool) {
 }
 
 #[tokio::test]
-#[expect(clippy::print_stdout, reason = "a failure can be repeated with the seed")]
 async fn a_flipped_bit_in_any_entry_is_named() {
-    let seed: u64 = rand::random();
-    println!("seed: {seed}");
-    let mut rng = StdRng::seed_from_u64(seed);
+    let mut rng = Seed::choose().part(0);
     let site = Site::with(ENTRIES).await;
     for sequence in 0..ENTRIES {
         let mut whole = Vec::new();

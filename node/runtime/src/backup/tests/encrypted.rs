@@ -1,6 +1,8 @@
 //! Backups for recipients, whose private keys the node lacks.
 
 use age::secrecy::ExposeSecret as _;
+use kvs_testing::seed::Seed;
+use rand::RngExt as _;
 
 use super::*;
 
@@ -75,11 +77,9 @@ async fn a_damaged_upload_deletes_no_older_backup() {
 #[test]
 fn a_target_that_fills_up_ends_both_threads_with_its_error() {
     let home = Home::new();
-    std::fs::write(
-        home.path("large"),
-        (0..1 << 19).flat_map(|_| rand::random::<u128>().to_le_bytes()).collect::<Vec<_>>(),
-    )
-    .unwrap();
+    let mut noise = vec![0_u8; 8 << 20];
+    Seed(0).part(0).fill(&mut noise[..]);
+    std::fs::write(home.path("large"), noise).unwrap();
     let recipients = [age::pq::Identity::generate().to_public().to_string()];
     let packed = archive::pack_encrypted(
         home.dir.path(),
