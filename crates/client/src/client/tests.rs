@@ -1,8 +1,10 @@
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::Ipv4Addr;
+use std::pin::pin;
 
-use futures_util::TryStreamExt as _;
+use futures_util::{FutureExt as _, TryStreamExt as _};
 use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpSocket;
 use uuid::Uuid;
 use wiremock::{
     Mock, MockServer, ResponseTemplate,
@@ -21,7 +23,8 @@ mod live;
 const UUID: Uuid = Uuid::from_u128(7);
 
 async fn server() -> (MockServer, Client) {
-    let server = MockServer::start().await;
+    // `MockServer::start` reuses the servers of other tests, whose last requests may still be on their way.
+    let server = MockServer::builder().start().await;
     let client = Client::new(&server.uri(), None).expect("an address");
     (server, client)
 }
@@ -415,17 +418,17 @@ async fn a_node_that_is_not_ready_is_not_an_error() {
     assert_eq!(client.members().await.expect("answered").members, []);
 }
 
-/// A listener on a free port of the loopback address, and a client of it.
-fn listener() -> (TcpListener, Client) {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a free port");
-    let address = listener.local_addr().expect("bound");
-    (listener, Client::new(&format!("http://{address}"), None).expect("an address"))
+/// A socket that holds a port of the loopback address but does not listen yet, and a client of it.
+fn socket() -> (TcpSocket, Client) {
+    let socket = TcpSocket::new_v4().expect("a socket");
+    socket.bind((Ipv4Addr::LOCALHOST, 0).into()).expect("a free port");
+    let address = socket.local_addr().expect("bound");
+    (socket, Client::new(&format!("http://{address}"), None).expect("an address"))
 }
 
 #[tokio::test]
 async fn a_failed_connection_is_reported_as_such() {
-    let (listener, client) = listener();
-    drop(listener);
+    let (_socket, client) = socket();
     let error = client.get("a").await.expect_err("the port is closed");
     assert!(matches!(error, ClientError::Connect { .. }), "{error:?}");
     assert!(error.to_string().starts_with("cannot connect to http://127.0.0.1:"), "{error}");
@@ -433,9 +436,8 @@ async fn a_failed_connection_is_reported_as_such() {
 
 #[tokio::test]
 async fn a_truncated_response_is_reported_as_interrupted() {
-    let (listener, client) = listener();
-    listener.set_nonblocking(true).expect("nonblocking");
-    let listener = tokio::net::TcpListener::from_std(listener).expect("a listener");
+    let (socket, client) = socket();
+    let listener = socket.listen(1).expect("a listener");
     let half = async {
         let (mut stream, _) = listener.accept().await.expect("a connection");
         let read = stream.read(&mut [0; 1024]).await.expect("a request");
@@ -597,13 +599,14 @@ async fn the_session_of_a_response_is_sent_with_the_next_request() {
 #[tokio::test]
 async fn responses_at_the_same_time_are_all_remembered() {
     let (server, client) = server().await;
-    let slow = ResponseTemplate::new(204).set_delay(std::time::Duration::from_millis(50));
-    for (key, response) in [("a", slow), ("b", ResponseTemplate::new(204))] {
-        let response = response.append_header("kvs-session", key);
+    for key in ["a", "b"] {
+        let response = ResponseTemplate::new(204).append_header("kvs-session", key);
         Mock::given(path(format!("/kv/{key}"))).respond_with(response).mount(&server).await;
     }
-    let (first, second) = tokio::join!(client.delete("a"), client.delete("b"));
-    first.and(second).expect("deleted");
+    let mut slow = pin!(client.delete("a"));
+    assert!(slow.as_mut().now_or_never().is_none());
+    client.delete("b").await.expect("deleted");
+    slow.await.expect("deleted");
     assert_eq!(client.session().as_deref(), Some("b,a"));
 }
 

@@ -139,11 +139,11 @@ mod tests {
     /// Longer than any client waits for a connection.
     const DELAY: Duration = Duration::from_secs(7);
 
-    /// The name server answers after [`DELAY`], or once the result is dropped.
-    fn delay_lookup(name: &str, found: Vec<SocketAddr>) -> mpsc::Sender<()> {
+    /// The name server answers after the delay, or once the result is dropped.
+    fn delay_lookup(name: &str, delay: Duration, found: Vec<SocketAddr>) -> mpsc::Sender<()> {
         let (sender, receiver) = mpsc::channel();
         Lookup::start_with(name, move |_| {
-            let _timeout = receiver.recv_timeout(DELAY);
+            let _timeout = receiver.recv_timeout(delay);
             Ok(found)
         });
         sender
@@ -164,7 +164,7 @@ mod tests {
     #[tokio::test]
     async fn clients_with_and_without_retries_outlast_a_slow_lookup() {
         let server = server().await;
-        let _delay = delay_lookup("db.test", vec![([127, 0, 0, 1], 0).into()]);
+        let _delay = delay_lookup("db.test", DELAY, vec![([127, 0, 0, 1], 0).into()]);
         let single = client(&format!("http://db.test:{}", server.address().port()));
         let retrying = single.with_failover(Vec::new(), DELAY * 4);
         tokio::try_join!(single.delete("a"), retrying.delete("b")).expect("both connect");
@@ -173,15 +173,15 @@ mod tests {
     #[tokio::test]
     async fn another_node_serves_while_a_lookup_is_under_way() {
         let server = server().await;
-        let _delay = delay_lookup("slow.test", Vec::new());
+        let _delay = delay_lookup("slow.test", Duration::MAX, Vec::new());
         let other = Endpoint::new("other", client(&server.uri()));
         let client = client("http://slow.test").with_failover(vec![other], DELAY * 4);
         client.delete("a").await.expect("deleted");
         assert!(Lookup::pending("slow.test").is_some());
     }
 
-    #[test]
-    fn only_slow_results_are_kept_and_failures_briefly() {
+    #[tokio::test(start_paused = true)]
+    async fn only_slow_results_are_kept_and_failures_briefly() {
         let is_kept = |addresses, took, later| {
             let outcome = Outcome::new(addresses, Instant::now() - took);
             Lookup(watch::channel(Some(outcome)).1).is_current(Instant::now() + later)

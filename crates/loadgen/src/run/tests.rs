@@ -3,12 +3,16 @@ use std::io::ErrorKind;
 use std::sync::Mutex;
 
 use bytes::Bytes;
+use tokio::time::sleep;
 
 use super::*;
 use crate::workload::KeyChoice;
 
 const WINDOW: Window =
     Window { warmup: Duration::from_millis(20), length: Duration::from_millis(100) };
+
+/// How long the server takes for a request.
+const LATENCY: Duration = Duration::from_millis(1);
 
 /// The keys of a server in memory.
 type Keys = Arc<Mutex<HashSet<String>>>;
@@ -38,12 +42,12 @@ impl Connection for Keys {
     }
 
     async fn get(&mut self, key: &str) -> io::Result<()> {
-        tokio::task::yield_now().await;
+        sleep(LATENCY).await;
         self.lock().unwrap().contains(key).then_some(()).ok_or_else(|| ErrorKind::NotFound.into())
     }
 
     async fn put_all(&mut self, items: &[(String, Bytes)]) -> io::Result<()> {
-        tokio::task::yield_now().await;
+        sleep(LATENCY).await;
         self.lock().unwrap().extend(items.iter().map(|(key, _)| key.clone()));
         Ok(())
     }
@@ -56,20 +60,30 @@ fn load(reads: u8, batch: usize, pace: Pace) -> Load<Option<Keys>> {
     Load { target, others: Vec::new(), workload, connections: 5, pace, window: WINDOW, threads: 2 }
 }
 
-#[tokio::test]
+/// Like [`run`], but does the work of both threads in the runtime of the test, whose time is virtual. In real time, the
+/// whole window can pass on a busy machine before a closed loop has made a request.
+async fn run_in_virtual_time(load: &Load<Option<Keys>>) -> Figures {
+    let (plan, mut tally) = (Arc::new(Plan::new(load)), Tally::default());
+    let (first, second) = tokio::try_join!(drive(&plan, 0), drive(&plan, 1)).unwrap();
+    tally.merge(&first);
+    tally.merge(&second);
+    tally.figures(load)
+}
+
+#[tokio::test(start_paused = true)]
 async fn filled_keys_are_all_there_to_be_read() {
     let load = load(100, 1, Pace::Closed);
     fill(load.target.clone(), &load.workload, 0..950).await.unwrap();
     assert_eq!(load.target.as_ref().unwrap().lock().unwrap().len(), 950);
-    let figures = run(&load).await.unwrap();
+    let figures = run_in_virtual_time(&load).await;
     assert_eq!((figures.errors, figures.first_error), (0, None));
     assert!(figures.reads.is_some_and(|reads| reads.count > 0));
     assert_eq!(figures.writes, None);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn failed_requests_are_counted_and_the_first_error_is_kept() {
-    let figures = run(&load(100, 1, Pace::Closed)).await.unwrap();
+    let figures = run_in_virtual_time(&load(100, 1, Pace::Closed)).await;
     assert!(figures.errors > 0);
     assert_eq!(figures.first_error.as_deref(), Some("entity not found"));
 }
@@ -81,9 +95,10 @@ async fn an_open_loop_makes_as_many_requests_as_were_due() {
     assert!(made.abs_diff(100) <= 1, "{made} of 100");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_batch_counts_its_keys() {
-    let figures = run(&load(0, 10, Pace::Closed)).await.unwrap();
+    let figures = run_in_virtual_time(&load(0, 10, Pace::Closed)).await;
+    assert!(figures.requests_per_second > 0.0);
     assert!((figures.keys_per_second - 10.0 * figures.requests_per_second).abs() < 0.01);
 }
 

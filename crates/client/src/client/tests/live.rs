@@ -145,8 +145,8 @@ async fn a_slow_type_delays_neither_the_stream_nor_the_runtime() {
 #[test]
 fn a_copy_reports_that_its_runtime_has_shut_down() {
     let runtime = Runtime::new().expect("a runtime");
+    let (_server, client) = runtime.block_on(node(&put("shop/a", 1)));
     let (live, config) = runtime.block_on(async {
-        let (_server, client) = node(&put("shop/a", 1)).await;
         let config = client.bind::<serde_json::Value>("shop").await.expect("valid");
         (client.live("shop").await.expect("loaded"), config)
     });
