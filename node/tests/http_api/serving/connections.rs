@@ -8,7 +8,7 @@ use kvs_node::http::server::Server;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use super::served::{Served, serve, serve_with};
+use super::served::{Served, serve, serve_with, use_own_address};
 use crate::wait::{self, DEADLINE};
 
 /// Sends bytes and reads until the node closes the connection.
@@ -279,7 +279,7 @@ async fn browsers_may_cache_preflight_responses() {
 
 #[tokio::test]
 async fn a_drain_finishes_open_requests_and_refuses_connections() {
-    let served = serve().await;
+    let served = serve_with(use_own_address).await;
     let mut stream = TcpStream::connect(served.address).await.unwrap();
     let head = "PUT /kv/a HTTP/1.1\r\nhost: k\r\nexpect: 100-continue\r\ncontent-length: 3\r\n\r\n";
     stream.write_all(head.as_bytes()).await.unwrap();

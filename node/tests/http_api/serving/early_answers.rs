@@ -1,11 +1,11 @@
 //! Responses that are sent before the request is complete, for clients that read only after they have sent everything.
 
 use std::fs;
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
+use kvs_testing::loopback;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
@@ -79,7 +79,7 @@ async fn the_same_applies_to_rate_limits_and_unready_nodes() {
     refused(&served, 429, "too-many-requests").await;
     served.stop().await;
     // The seed is unreachable, so the node does not catch up.
-    let seed = TcpListener::bind(("127.0.0.1", 0)).unwrap().local_addr().unwrap();
+    let seed = loopback::address();
     let served = serve_with(|settings| {
         settings.seed_nodes = vec![format!("peer://{seed}")];
     })

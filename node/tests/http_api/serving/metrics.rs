@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::served::{Served, serve_with};
+use super::served::{Served, serve_with, use_own_address};
 use crate::wait;
 
 /// The samples of a scrape, by name and labels.
@@ -15,6 +15,7 @@ async fn member(name: &str, seed: Option<&Served>) -> Served {
         format!("peer://{peer}")
     });
     let served = serve_with(|settings| {
+        use_own_address(settings);
         settings.node_id = Some(name.to_owned());
         settings.seed_nodes = seed.into_iter().collect();
     })
@@ -44,9 +45,47 @@ fn of(other: &Served, figure: &str) -> String {
     format!("{figure}{{peer=\"{id}\",name=\"{name}\"}}")
 }
 
-fn has(samples: &Samples, name: &str, wanted: impl Fn(f64) -> bool) {
-    let value = samples.get(name).unwrap_or_else(|| panic!("no {name} in {samples:#?}"));
-    assert!(wanted(*value), "{name} is {value}");
+fn has(samples: &Samples, name: &str, wanted: impl Fn(f64) -> bool) -> Result<(), String> {
+    let value = samples.get(name).ok_or_else(|| format!("no {name} in {samples:#?}"))?;
+    wanted(*value).then_some(()).ok_or_else(|| format!("{name} is {value}"))
+}
+
+/// Checks the samples of a member that has compared its data with its only peer. Gossip, streams and comparisons run
+/// independently, so none of these figures implies another.
+fn is_in_step(samples: &Samples, peer: &Served) -> Result<(), String> {
+    for (name, wanted) in [
+        (of(peer, "kvs_peer_reachable"), 1.0),
+        (of(peer, "kvs_peer_versions_behind"), 0.0),
+        (of(peer, "kvs_peer_refused"), 0.0),
+        (of(peer, "kvs_peer_stream").replace('}', ",state=\"open\"}"), 1.0),
+        (of(peer, "kvs_peer_stream").replace('}', ",state=\"held\"}"), 0.0),
+        (r#"kvs_life{life="serving"}"#.to_owned(), 1.0),
+        (r#"kvs_mode{mode="syncing"}"#.to_owned(), 0.0),
+        ("kvs_members".to_owned(), 2.0),
+        ("kvs_bootstrap_ratio".to_owned(), 1.0),
+        ("kvs_twin".to_owned(), 0.0),
+        (r#"kvs_peer_refusals_total{reason="outsider"}"#.to_owned(), 0.0),
+        (r#"kvs_gossip_refusals_total{reason="forged"}"#.to_owned(), 0.0),
+    ] {
+        has(samples, &name, |value| (value - wanted).abs() < f64::EPSILON)?;
+    }
+    for name in [
+        r#"kvs_peer_bytes_total{route="hello",direction="in"}"#,
+        r#"kvs_peer_bytes_total{route="hello",direction="out"}"#,
+        r#"kvs_peer_requests_total{route="hello",direction="out"}"#,
+        r#"kvs_peer_requests_total{route="stream",direction="in"}"#,
+        r#"kvs_peer_connections{direction="out"}"#,
+        r#"kvs_gossip_datagrams_total{direction="in"}"#,
+        r#"kvs_gossip_bytes_total{direction="out"}"#,
+        "kvs_comparisons_total",
+        "kvs_digest_records",
+        "kvs_held_age_seconds",
+    ] {
+        has(samples, name, |value| value > 0.0)?;
+    }
+    has(samples, &of(peer, "kvs_peer_agreed_age_seconds"), |age| age >= 0.0)?;
+    has(samples, "kvs_clock_ahead_seconds", |ahead| ahead < 15.0)?;
+    has(samples, &of(peer, "kvs_peer_clock_offset_seconds"), |offset| offset.abs() < 15.0)
 }
 
 #[tokio::test]
@@ -58,45 +97,8 @@ async fn members_report_metrics_of_their_peers() {
         second.get("/kv/secret-name/x").await.status == 200
     })
     .await;
-    wait::until("the new member has compared its data", async || {
-        let samples = scrape(&second).await;
-        samples["kvs_comparisons_total"] >= 1.0
-            && samples.contains_key(&of(&first, "kvs_peer_agreed_age_seconds"))
-            && samples.contains_key(&of(&first, "kvs_peer_versions_behind"))
-    })
-    .await;
-    let samples = scrape(&second).await;
-    for (name, wanted) in [
-        (of(&first, "kvs_peer_reachable"), 1.0),
-        (of(&first, "kvs_peer_versions_behind"), 0.0),
-        (of(&first, "kvs_peer_refused"), 0.0),
-        (of(&first, "kvs_peer_stream").replace('}', ",state=\"open\"}"), 1.0),
-        (of(&first, "kvs_peer_stream").replace('}', ",state=\"held\"}"), 0.0),
-        (r#"kvs_life{life="serving"}"#.to_owned(), 1.0),
-        (r#"kvs_mode{mode="syncing"}"#.to_owned(), 0.0),
-        ("kvs_members".to_owned(), 2.0),
-        ("kvs_bootstrap_ratio".to_owned(), 1.0),
-        ("kvs_twin".to_owned(), 0.0),
-        (r#"kvs_peer_refusals_total{reason="outsider"}"#.to_owned(), 0.0),
-        (r#"kvs_gossip_refusals_total{reason="forged"}"#.to_owned(), 0.0),
-    ] {
-        has(&samples, &name, |value| (value - wanted).abs() < f64::EPSILON);
-    }
-    for name in [
-        r#"kvs_peer_bytes_total{route="hello",direction="in"}"#,
-        r#"kvs_peer_bytes_total{route="hello",direction="out"}"#,
-        r#"kvs_peer_requests_total{route="hello",direction="out"}"#,
-        r#"kvs_peer_requests_total{route="stream",direction="in"}"#,
-        r#"kvs_peer_connections{direction="out"}"#,
-        r#"kvs_gossip_datagrams_total{direction="in"}"#,
-        r#"kvs_gossip_bytes_total{direction="out"}"#,
-        "kvs_digest_records",
-        "kvs_held_age_seconds",
-    ] {
-        has(&samples, name, |value| value > 0.0);
-    }
-    has(&samples, "kvs_clock_ahead_seconds", |ahead| ahead < 15.0);
-    has(&samples, &of(&first, "kvs_peer_clock_offset_seconds"), |offset| offset.abs() < 15.0);
+    wait::until("the new member is in step", async || is_in_step(&scrape(&second).await, &first))
+        .await;
     second.stop().await;
     wait::until("the one that stopped cannot be reached", async || {
         scrape(&first).await[&of_gone("second", &first).await] == 0.0

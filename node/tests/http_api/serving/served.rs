@@ -8,6 +8,7 @@ use kvs_config::Settings;
 use kvs_node::http::server::{Server, Tls};
 use kvs_node::node::Node;
 use kvs_system::time::ManualClock;
+use kvs_testing::loopback;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -50,6 +51,13 @@ pub(crate) async fn serve_with(change: impl FnOnce(&mut Settings)) -> Served {
     }
     let client = Client::new(&format!("{scheme}://{address}"), None).unwrap();
     Served { node, client, address, clock, tls, shutdown, serving, started }
+}
+
+/// Gives a node ports that no other test gets, for a test that still uses them after the node has closed them.
+pub(crate) fn use_own_address(settings: &mut Settings) {
+    let address = loopback::address();
+    (settings.bind_address, settings.port) = (address.ip(), address.port());
+    settings.peer_port = None;
 }
 
 impl Served {
