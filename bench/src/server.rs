@@ -1,13 +1,13 @@
 //! The measured servers. Each runs on loopback with its own folder, which is deleted with it.
 
 use std::{
-    collections::BTreeSet,
     fs::{self, File},
     io,
     net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket},
+    ops::Range,
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
-    sync::{Mutex, PoisonError},
+    process::{self, Child, Command, Stdio},
+    sync::{LazyLock, Mutex, PoisonError},
     time::Duration,
 };
 
@@ -213,17 +213,22 @@ fn free_ports() -> io::Result<Ports> {
     Ok(Ports { clients: free_port()?, peers: free_port()?, gossip: free_port()? })
 }
 
-/// A port that was free a moment ago, also for UDP, which nodes of KVS use between them.
+/// A port that no other server gets, also for UDP, which nodes of KVS use between them.
+///
+/// The servers of a cluster must know their ports before any of them listens, and keep them across a restart. So the
+/// ports are below those that Linux gives to connections and to programs that ask for port 0.
 pub fn free_port() -> io::Result<u16> {
-    /// The servers of a cluster get their ports before any of them listens.
-    static TAKEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
-    let mut taken = TAKEN.lock().unwrap_or_else(PoisonError::into_inner);
-    loop {
-        let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port();
-        if UdpSocket::bind((Ipv4Addr::LOCALHOST, port)).is_ok() && taken.insert(port) {
-            return Ok(port);
-        }
-    }
+    /// The start depends on the process, since another benchmark may be tested at the same time.
+    static UNUSED: LazyLock<Mutex<Range<u16>>> = LazyLock::new(|| {
+        let [offset, ..] = process::id().to_le_bytes();
+        Mutex::new(10_000 + 64 * u16::from(offset)..32_768)
+    });
+    let is_free = |port: &u16| {
+        let address = (Ipv4Addr::LOCALHOST, *port);
+        TcpListener::bind(address).is_ok() && UdpSocket::bind(address).is_ok()
+    };
+    let port = UNUSED.lock().unwrap_or_else(PoisonError::into_inner).find(is_free);
+    port.ok_or_else(|| io::Error::other("no port below 32768 is left"))
 }
 
 #[cfg(test)]

@@ -10,6 +10,8 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret};
 use kube::ResourceExt as _;
 use kube::api::{DeleteParams, ListParams, WatchEvent, WatchParams};
 use kvs_operator_core::names::{DECOMMISSIONED, NODE};
+use kvs_testing::seed::Seed;
+use rand::RngExt as _;
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -286,8 +288,9 @@ pub(super) async fn killed(testbed: &Testbed, namespace: &str) -> Outcome {
         Ok::<u32, Failure>(rounds)
     };
     let killing = async {
+        let mut random = Seed::choose().part(0);
         for kill in 1..=KILLS {
-            sleep(Duration::from_millis(rand::random_range(500..3_500))).await;
+            sleep(Duration::from_millis(random.random_range(500..3_500))).await;
             if kill.is_multiple_of(LEASED) {
                 testbed.kill_leader().await?;
             } else {

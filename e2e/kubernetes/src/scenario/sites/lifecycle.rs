@@ -25,7 +25,7 @@ const LINUX_MACHINE: &str = r#"
 kvs() { HOME=$PWD command kvs "$@"; }
 ssh() { "${@:2}"; }
 sudo() { "$@" --bind-address 127.0.0.1; }
-printf 'port: %s\npeer_port: 0\n' PORT >config.yaml
+printf 'port: 0\npeer_port: 0\n' >config.yaml
 kvs start"#;
 
 pub(in crate::scenario) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
@@ -209,8 +209,7 @@ async fn join_linux_machine(fra: &Cluster, terminal: &Terminal) -> Result<(), Fa
     // This machine has a route to pods, but none to Services.
     let pod = fra.of::<Pod>().get("db-0").await?.status.unwrap_or_default();
     set_ingress(fra, json!({ "ip": pod.pod_ip, "ipMode": "Proxy" })).await?;
-    let port = std::net::TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
-    terminal.shell(&LINUX_MACHINE.replace("PORT", &port.to_string())).await?;
+    terminal.shell(LINUX_MACHINE).await?;
     let joined = async {
         terminal.run(&blocks::INVITE_LINUX.read()?).await?;
         let first = terminal.shell("kvs get first --local config.yaml").await?;
