@@ -13,15 +13,19 @@ import (
 )
 
 func TestTheNextAddressOfANameIsTriedAfterARefusal(t *testing.T) {
-	closed, open := must(net.Listen("tcp", "127.0.0.1:0")), must(net.Listen("tcp", "127.0.0.1:0"))
+	open := must(net.Listen("tcp", "127.0.0.1:0"))
 	defer open.Close()
-	closed.Close()
-	connection := must(dialFirst(background, "tcp", []string{closed.Addr().String(), open.Addr().String()}))
+	// The local port of a connection refuses others, and no server can take it while the connection lasts.
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}}
+	holder := must(dialer.Dial("tcp", open.Addr().String()))
+	defer holder.Close()
+	closed := holder.LocalAddr().String()
+	connection := must(dialFirst(background, "tcp", []string{closed, open.Addr().String()}))
 	defer connection.Close()
 	if connection.RemoteAddr().String() != open.Addr().String() {
 		t.Error("connected to ", connection.RemoteAddr())
 	}
-	if _, err := dialFirst(background, "tcp", []string{closed.Addr().String()}); err == nil {
+	if _, err := dialFirst(background, "tcp", []string{closed}); err == nil {
 		t.Error("connected to a closed port")
 	}
 }

@@ -1,18 +1,25 @@
-"""Nodes on this machine, for scripts that measure them."""
+"""Nodes on this machine, for scripts that test or measure them."""
 
 import contextlib
 import functools
+import itertools
 import json
 import os
 import pathlib
-import socket
 import subprocess
 import sys
 import time
 import urllib.error
 import urllib.request
+from collections.abc import Sequence
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
+
+# Each process has a loopback address of its own, and ports that the kernel gives to no connection. So no other program
+# can take the port of a server before that starts, or while it is down.
+PID = os.getpid()
+HOST = f"127.{64 + (PID >> 16)}.{PID >> 8 & 255}.{PID & 255}"
+PORTS = itertools.count(23000)
 
 # All started processes.
 PROCESSES: list[subprocess.Popen[bytes]] = []
@@ -21,26 +28,32 @@ OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 class Node:
-    """A process with its own folder, in the cluster of the cluster file in `folder`."""
+    """A node with its own ports and data, which runs after `start`. Nodes in the same folder have the same cluster file."""
 
-    def __init__(self, program, folder, name, ports, seeds, settings):
-        self.program, self.folder, self.name, self.url = program, folder, name, f"http://127.0.0.1:{ports[0]}"
-        self.ports, self.data = ports, folder / name
-        self.log = folder / f"{name}.log"
-        (folder / f"{name}.yaml").write_text(
-            f"node_id: {name}\nport: {ports[0]}\npeer_port: {ports[1]}\ndata_dir: {name}\n"
-            f"cluster_file: {folder.name}.kvs\nseed_nodes: {json.dumps(seeds)}\n{settings}"
-        )
-        self.start()
+    def __init__(self, program: str | pathlib.Path, folder: pathlib.Path, name: str, **settings: object) -> None:
+        self.program, self.folder, self.name = program, folder, name
+        self.data, self.log = folder / name, folder / f"{name}.log"
+        self.port, peer_port = next(PORTS), next(PORTS)
+        self.url, self.peer = f"http://{HOST}:{self.port}", f"peer://{HOST}:{peer_port}"
+        self.settings = {
+            "node_id": name, "bind_address": HOST, "port": self.port, "peer_port": peer_port, "data_dir": name,
+            "cluster_file": "cluster.kvs", **settings}
+        self.environment = {name: text for name, text in os.environ.items() if not name.startswith("KVS")} | {"HOME": str(folder)}
+        folder.mkdir(exist_ok=True)
+        if not (folder / "cluster.kvs").exists():
+            subprocess.run([program, "cluster", "new", "--out", folder / "cluster.kvs"], check=True, stdout=subprocess.DEVNULL)
 
-    def start(self):
-        env = {name: text for name, text in os.environ.items() if not name.startswith("KVS")}
+    def start(self) -> None:
+        config = self.folder / f"{self.name}.yaml"
+        config.write_text(json.dumps(self.settings))
         with self.log.open("a") as log:
-            self.process = subprocess.Popen(
-                [self.program, "run", f"{self.name}.yaml"],
-                cwd=self.folder, env=env | {"HOME": str(self.folder)}, stdout=log, stderr=log,
-            )
+            self.process = subprocess.Popen([self.program, "run", config], cwd=self.folder, env=self.environment, stdout=log, stderr=log)
         PROCESSES.append(self.process)
+
+    def command(self, *arguments: str) -> str:
+        """Runs a command of `kvs` as the owner of the node, and returns what it prints."""
+        environment = self.environment | {"KVS_SERVER": f"unix:{self.data / 'admin.sock'}"}
+        return subprocess.check_output([self.program, *arguments], env=environment, text=True).strip()
 
     def stop(self):
         self.process.terminate()
@@ -71,17 +84,13 @@ class Node:
         return time.monotonic() - began
 
 
-def new_cluster(program, folder):
-    """Creates a folder with a cluster file."""
-    folder.mkdir()
-    command = [program, "cluster", "new", "--out", folder / f"{folder.name}.kvs"]
-    subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
-
-
-def free_port():
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return probe.getsockname()[1]
+def start_cluster(members: Sequence[Node]) -> None:
+    """Starts the nodes at once, each with all others as its seeds, and waits until they are ready."""
+    for node in members:
+        node.settings["seed_nodes"] = [other.peer for other in members if other is not node]
+        node.start()
+    for node in members:
+        node.wait("ready", node.is_ready)
 
 
 def size(folder):

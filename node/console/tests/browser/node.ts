@@ -1,4 +1,4 @@
-// Nodes on this machine, with the program in KVS_BIN. Each has a folder and free ports of its own.
+// Nodes on this machine, with the program in KVS_BIN. Each has a folder and ports of its own.
 import { execFileSync, spawn } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -8,10 +8,17 @@ export const PROGRAM = process.env.KVS_BIN ?? "kvs";
 /** Settings of whoever runs the tests do not reach their nodes. */
 const ENVIRONMENT = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("KVS")));
 
+// Each process has a loopback address of its own, and ports that the kernel gives to no connection. So no other program
+// can take the port of a node before that starts, or after it has stopped.
+const HOST = `127.${64 + (process.pid >> 16)}.${(process.pid >> 8) & 255}.${process.pid & 255}`;
+let nextPort = 23_000;
+
 export interface TestNode {
   url: string;
   /** The address for other nodes, as `seed_nodes` takes it. */
   peer: string;
+  /** The address for other sites, as `links` takes it. */
+  link: string;
   folder: string;
   /** The first token of root. Empty without authentication, and for nodes that join others. */
   token: string;
@@ -26,7 +33,8 @@ export type Settings = Record<string, unknown>;
 
 export async function startNode(settings: Settings = {}): Promise<TestNode> {
   const folder = mkdtempSync(join(tmpdir(), "kvs-console-"));
-  const config = { port: 0, peer_port: 0, data_dir: "data", ...settings };
+  const ports = { port: nextPort++, peer_port: nextPort++, link_port: nextPort++ };
+  const config = { bind_address: HOST, ...ports, data_dir: "data", ...settings };
   // JSON is YAML, too.
   writeFileSync(join(folder, "config.yaml"), JSON.stringify(config));
   const environment = { ...ENVIRONMENT, HOME: folder };
@@ -47,7 +55,8 @@ export async function startNode(settings: Settings = {}): Promise<TestNode> {
   const rootToken = join(folder, "data/root-token");
   return {
     url,
-    peer: `peer://${/Address for other nodes: (\S+);/.exec(output)?.[1]}`,
+    peer: `peer://${HOST}:${config.peer_port}`,
+    link: `${HOST}:${config.link_port}`,
     folder,
     token: existsSync(rootToken) ? readFileSync(rootToken, "utf8").trim() : "",
     kvs: (...words) =>

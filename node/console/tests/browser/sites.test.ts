@@ -1,6 +1,5 @@
 // The page about the cluster, on real nodes at three sites.
 import { mkdtempSync, rmSync } from "node:fs";
-import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test, vi } from "vitest";
@@ -17,24 +16,15 @@ afterAll(async () => {
   rmSync(folder, { recursive: true });
 });
 
-async function start(site: string, number: number, settings: Settings): Promise<TestNode> {
-  const node = await startNode({ node_id: `${site}${number}`, site, cluster_file, link_port: 0, ...settings });
+async function start(site: string, number: number, settings: Settings = {}): Promise<TestNode> {
+  const node = await startNode({ node_id: `${site}${number}`, site, cluster_file, ...settings });
   nodes.push(node);
   return node;
 }
 
-async function freePort(): Promise<number> {
-  const server = createServer();
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  const { port } = server.address() as AddressInfo;
-  await new Promise((resolve) => server.close(resolve));
-  return port;
-}
-
 test("sites and links are drawn, and the nodes of a site that is cut off do not count as down", async () => {
-  const link_port = await freePort();
-  const links = [`127.0.0.1:${link_port}`];
-  const first = await start("fra", 1, { link_port });
+  const first = await start("fra", 1);
+  const links = [first.link];
   const second = await start("fra", 2, { seed_nodes: [first.peer] });
   await start("iad", 1, { links });
   const far = await start("sin", 1, { links });
@@ -53,9 +43,8 @@ test("sites and links are drawn, and the nodes of a site that is cut off do not 
 });
 
 test("a site that was removed is not advised to remove the site that refuses it", async () => {
-  const link_port = await freePort();
-  const kept = await start("ams", 1, { link_port });
-  const removed = await start("lon", 1, { links: [`127.0.0.1:${link_port}`] });
+  const kept = await start("ams", 1);
+  const removed = await start("lon", 1, { links: [kept.link] });
   const page = await open(removed, "#/cluster", { token: kept.token });
   const summary = page.getByRole("region", { name: "Summary" });
   await summary.getByText(/^All well: 2 nodes serve at 2 sites/).waitFor();
