@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use kvs_client::full::{ClusterStatus, Duties, DutyOrder, DutyRequest};
@@ -23,7 +22,7 @@ use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 
 use crate::support::{
-    PEER_PORT, PORT, Site, TwoSites, all_connected, all_converged, gateway, wait,
+    DEADLINE, PEER_PORT, PORT, Site, TwoSites, all_connected, all_converged, gateway, wait,
 };
 
 async fn connect(site: &Site, number: u8) -> PeerConnection {
@@ -54,7 +53,8 @@ async fn admin(
 #[tokio::test(flavor = "multi_thread")]
 async fn the_operator_can_drain_a_node_and_remove_it_but_not_read_data() {
     let site = Site::new();
-    let homes = site.cluster::<3>("tamper_logging_enabled: true\n");
+    // A node that is held up for a moment must still count as reachable, or it could be removed.
+    let homes = site.cluster::<3>("tamper_logging_enabled: true\ngossip_interval: 1s\n");
     let [first, second, third] = homes.map(|home| home.start());
     all_connected(&[&first, &second, &third]).await;
     third.put("mine", "1").await;
@@ -102,8 +102,8 @@ async fn the_operator_can_drain_a_node_and_remove_it_but_not_read_data() {
     assert_eq!(later.read(&mut [0]).await.unwrap(), 1);
     let leaving = admin(&to_third, Some(id), Some(DutyOrder::Leave)).await.unwrap();
     assert!(leaving.departure.is_some());
-    // The client reconnects to another node, which accepts its writes.
-    let closed = timeout(Duration::from_secs(10), idle.read(&mut [0])).await;
+    // The client reconnects to another node, which accepts its writes. `idle_timeout` is far longer than the deadline.
+    let closed = timeout(DEADLINE, idle.read(&mut [0])).await;
     assert_eq!(closed.expect("an idle connection is closed").unwrap(), 0);
     let left = |status: &ClusterStatus| {
         let mut peers = status.peers.iter();
@@ -113,8 +113,14 @@ async fn the_operator_can_drain_a_node_and_remove_it_but_not_read_data() {
     second.wait_for_status("that the third has left", left).await;
     first.wait_for_value("mine", "1").await;
     all_converged(&[&first, &second]).await;
-    let state = admin(&to_third, Some(id), Some(DutyOrder::Leave)).await.unwrap();
-    assert_eq!(state.departure.as_deref(), Some("left"));
+    // The others know first: the node has left only once it has their responses to its notice.
+    let has_left = async || {
+        let state = admin(&to_third, Some(id), None).await.unwrap();
+        state.departure.as_deref() == Some("left")
+    };
+    wait::until("the third says that it has left", has_left).await;
+    let repeated = admin(&to_third, Some(id), Some(DutyOrder::Leave)).await.unwrap();
+    assert_eq!(repeated.departure.as_deref(), Some("left"));
 }
 
 /// Sends a request of the HTTP API over the peer port. Returns the status and body of the response.
