@@ -55,6 +55,7 @@ async fn backup_of_three(site: &Site) -> PathBuf {
     for (at, node) in nodes.iter().enumerate() {
         node.fill(&format!("node{at}"), KEYS, |at| at.to_string()).await;
     }
+    third.wait_for_value("node0/000007", "7").await;
     third.delete("node0/000007").await;
     all_converged(&[first, second, third]).await;
     let backup = Box::pin(under_load(second, "second", back_up(first, &homes[0])));

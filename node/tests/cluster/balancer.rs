@@ -10,6 +10,7 @@ use kvs_client::Client;
 use kvs_system::time::monotonic;
 use kvs_testing::sessions::{Report, Sessions, Workload};
 use rand::RngExt as _;
+use rand::rngs::StdRng;
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -33,13 +34,18 @@ pub(crate) struct Balancer {
 }
 
 impl Balancer {
-    pub(crate) async fn start(address: SocketAddr, nodes: [SocketAddr; NODES]) -> Self {
+    pub(crate) async fn start(
+        address: SocketAddr,
+        nodes: [SocketAddr; NODES],
+        mut random: StdRng,
+    ) -> Self {
         let listener = TcpListener::bind(address).await.unwrap();
         let mut accepting = JoinSet::new();
         accepting.spawn(async move {
             let (mut connections, next) = (JoinSet::new(), Arc::new(AtomicUsize::new(0)));
             while let Ok((client, _)) = listener.accept().await {
-                connections.spawn(forward(client, nodes, next.clone()));
+                let lifetime = Duration::from_millis(random.random_range(20..1_000));
+                connections.spawn(forward(client, nodes, next.clone(), lifetime));
                 while connections.try_join_next().is_some() {}
             }
         });
@@ -66,11 +72,15 @@ impl Balancer {
     }
 }
 
-async fn forward(mut client: TcpStream, nodes: [SocketAddr; NODES], next: Arc<AtomicUsize>) {
+async fn forward(
+    mut client: TcpStream,
+    nodes: [SocketAddr; NODES],
+    next: Arc<AtomicUsize>,
+    lifetime: Duration,
+) {
     for _ in 0..NODES {
         let at = next.fetch_add(1, Ordering::Relaxed) % NODES;
         if let Ok(mut node) = TcpStream::connect(nodes[at]).await {
-            let lifetime = Duration::from_millis(rand::rng().random_range(20..1_000));
             // Either way, the connection is closed.
             let _ = timeout(lifetime, copy_bidirectional(&mut client, &mut node)).await;
             return;
@@ -84,13 +94,15 @@ pub(crate) fn running(nodes: &[Option<Process>]) -> Vec<&Process> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_that_change_nodes_read_their_writes_and_watchers_miss_nothing() {
-    let mut random = Seed::choose().part(0);
+    let seed = Seed::choose();
+    let mut random = seed.part(0);
     let site = Site::new();
     let homes = site.cluster::<NODES>("");
     let mut nodes = homes.each_ref().map(|home| Some(home.start()));
     all_connected(&running(&nodes)).await;
     let address = SocketAddr::new(site.ip(200), PORT);
-    let balancer = Balancer::start(address, homes.each_ref().map(Home::address)).await;
+    let balancer =
+        Balancer::start(address, homes.each_ref().map(Home::address), seed.part(1)).await;
     let mut sessions = balancer.start_sessions().await;
     let (rounds, began) = (seed::rounds(4), monotonic());
     for round in 1..=rounds {

@@ -101,13 +101,18 @@ async fn a_new_stream_does_not_wait_again_for_a_proof_that_is_overdue() {
     let site = Site::new();
     let homes = site.cluster::<2>("");
     let second = node_with_half(&homes).await;
-    let warned_at = async || {
-        let mut stream = Stream::open(&second, "app", 5).await;
-        stream.until(r#"{"whole":false,"now":"#).await;
-        stream.until("}").await.parse::<u64>().unwrap()
-    };
-    let first = warned_at().await;
-    assert!(warned_at().await < first + 5_000);
+    // Between two warnings, the node has waited for the proof as long as a stream does.
+    let mut earlier = Stream::open(&second, "app", 3).await;
+    for _ in 0..2 {
+        earlier.until("event: settled").await;
+    }
+    drop(earlier);
+    let mut stream = Stream::open(&second, "app", 3).await;
+    stream.until(r#""key":"app/b""#).await;
+    // A stream that waited would send this write first.
+    second.put("app/later", "1").await;
+    let listing = stream.until(r#"{"whole":false,"now":"#).await;
+    assert!(!listing.contains("app/later"), "{listing}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

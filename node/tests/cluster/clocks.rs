@@ -219,9 +219,12 @@ async fn a_site_replicates_while_its_clocks_are_ahead_and_after_their_correction
             clock.set(error);
         }
         until_clock_problems(&fra.client(), problems).await;
-        for (from, to, value) in [(&iad[0], &fra, "1"), (&fra, &iad[1], "2")] {
+        for (from, value) in [(&iad[0], "1"), (&fra, "2")] {
             from.put("lamp", value).await;
-            to.wait_for_value("lamp", value).await;
+            // Once the clocks are set back, a write wins only if its node has seen the one before it.
+            for to in iad.iter().chain([&fra]) {
+                to.wait_for_value("lamp", value).await;
+            }
         }
     }
 }

@@ -93,7 +93,9 @@ async fn replaces_its_gateway(
             status.peers.iter().all(|peer| peer.remote || peer.stream != "open")
         })
         .await;
-    assert!(!sick.metrics().await.contains("kvs_peer_versions_behind{"));
+    // For a few seconds, each new attempt to follow the log makes it count as arriving again.
+    let shows_no_lag = async || !sick.metrics().await.contains("kvs_peer_versions_behind{");
+    wait::until("the lag is unknown", shows_no_lag).await;
     assert_eq!(healthy.wait_for_problem("peer-disk").await.node, Some(status.node));
     disks[at].heal();
     all_linked(site, far).await;

@@ -92,6 +92,10 @@ impl Pair {
             (first.root? == second.root?).then_some(())
         };
         wait::until("both nodes have the same data", equal).await;
+        // A commit changes the digest before the accounts in memory. A further status waits for the end of that commit.
+        for client in &clients {
+            client.cluster().await.unwrap();
+        }
     }
 
     /// The key and both values of each conflict that a caller sees, sorted.

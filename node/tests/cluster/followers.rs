@@ -271,7 +271,8 @@ async fn follow_values(node: &Process) {
     node.put("app/b", "2").await;
     render.prints("500000 app/a=[1,2] app/b=2 end").await;
     watch.prints("app/b  2").await;
-    assert!(watch.output().contains("other/b") && !watch.output().contains("other/a"));
+    watch.prints("other/b").await;
+    assert!(!watch.output().contains("other/a"));
     node.delete("app/a").await;
     user.output(&["put", "app/b", "3", "--ttl", "1s"]);
     render.prints("500000 end").await;

@@ -49,9 +49,11 @@ async fn round(random: &mut StdRng) {
     let early = nodes[0].text("early").await;
     for node in nodes {
         assert_eq!(node.text("early").await, early);
-        let status = node.status().await.unwrap();
-        let reachable = status.peers.iter().filter(|peer| peer.reachable).count();
-        assert_eq!(reachable, NODES - 1);
+        // The former id of a wiped node counts as reachable until its failure is detected.
+        node.wait_for_status("no further node", |status| {
+            status.peers.iter().filter(|peer| peer.reachable).count() == NODES - 1
+        })
+        .await;
     }
 }
 
@@ -69,7 +71,8 @@ async fn nodes_with_one_cluster_file_form_one_cluster() {
 async fn a_node_whose_seeds_do_not_respond_creates_no_cluster() {
     let site = Site::new();
     site.cluster_file("cluster.kvs");
-    let seeds = format!("seed_nodes: [\"{}:{PORT}\", \"nowhere.invalid:8080\"]\n", site.ip(9));
+    // An empty label makes the name fail without a name server.
+    let seeds = format!("seed_nodes: [\"{}:{PORT}\", \"nowhere..invalid:8080\"]\n", site.ip(9));
     let home = site.member(1, 1, &seeds);
     let node = home.start();
     // Logged after ten times the period that empty nodes wait for each other.

@@ -5,8 +5,9 @@ use std::net::{SocketAddr, TcpStream, UdpSocket};
 use std::time::Duration;
 
 use kvs_client::ClusterFile;
+use rand::RngExt as _;
 
-use crate::support::{Home, PEER_PORT, PORT, Site, all_connected, all_converged, wait};
+use crate::support::{Home, PEER_PORT, PORT, Seed, Site, all_connected, all_converged, wait};
 
 /// For responses that may not arrive.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -117,7 +118,7 @@ async fn random_data_on_the_peer_port_disturbs_nothing() {
     let [first, second] = site.cluster::<2>("").map(|home| home.start());
     all_connected(&[&first, &second]).await;
     let target = SocketAddr::new(site.ip(1), PEER_PORT);
-    let noise: Vec<u8> = (0..60_000).map(|_| rand::random()).collect();
+    let noise: Vec<u8> = Seed::choose().part(0).random_iter().take(60_000).collect();
     let udp = UdpSocket::bind((site.ip(9), 0)).unwrap();
     for length in [0, 1, 40, 41, 100, 1_400, 60_000] {
         for _ in 0..20 {

@@ -1,11 +1,9 @@
 //! Networks that are broken in part: replication goes on where it can, and the status names the cause.
 
-use std::time::Duration;
-
 use kvs_client::full::ClusterStatus;
-use kvs_system::time::monotonic;
+use rand::rngs::StdRng;
 
-use crate::support::{Home, Network, PEER_PORT, Process, Site, all_connected};
+use crate::support::{Home, Network, PEER_PORT, Process, Seed, Site, all_connected, noise};
 
 /// Two homes in network namespaces.
 fn two_homes(settings: &str) -> (Network, Site, [Home; 2]) {
@@ -33,9 +31,8 @@ async fn wait_until_healthy(node: &Process) {
 }
 
 /// A JSON string that compresses to about 60 % of its length.
-pub(super) fn noise(length: usize) -> String {
-    let letters: String = (0..length).map(|_| rand::random_range('a'..='z')).collect();
-    format!("{letters:?}")
+pub(super) fn json_noise(random: &mut StdRng, length: usize) -> String {
+    format!("{:?}", noise(random, length))
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -72,7 +69,7 @@ async fn the_lag_is_unknown_while_large_packets_are_dropped() {
     let [first, second] = homes.each_ref().map(Home::start);
     all_connected(&[&first, &second]).await;
     network.drop_incoming(2, &["-m", "length", "--length", "1421:65535"]);
-    first.put("large", &noise(100_000)).await;
+    first.put("large", &json_noise(&mut Seed::choose().part(0), 100_000)).await;
     first.put("small", "1").await;
     let status = wait_for_note(&second, "MTU").await;
     assert!(status.peers[0].reachable && status.peers[0].stream == "off", "{status:?}");
@@ -101,7 +98,7 @@ async fn a_node_that_cannot_connect_to_its_peer_names_tcp_and_still_gets_writes(
 async fn an_initial_sync_completes_over_a_slow_link() {
     let (network, _site, [first, second]) = two_homes("");
     let first = first.without_setting("seed_nodes").start_ready().await;
-    let large = noise(900_000);
+    let large = json_noise(&mut Seed::choose().part(0), 900_000);
     first.put("large", &large).await;
     network.slow_down(2, "1mbit");
     // After ten seconds, a node no longer prints the line that `start_ready` waits for.
@@ -121,10 +118,9 @@ async fn a_node_that_restarts_alone_serves_within_seconds_and_shows_that_it_is_c
     first.kill();
 
     let second = homes[1].start();
-    second.wait_for_status("anything", |_| true).await;
-    let began = monotonic();
-    second.wait_until_ready().await;
-    assert!(began.elapsed() < Duration::from_secs(20), "{:?}", began.elapsed());
+    // A node that waited for its peer as for one that answers would first greet with "is up at …, but not ready".
+    let greeting = second.logs(["KVS ", " at http://"]).await;
+    assert!(greeting.contains(" is ready at "), "{greeting}");
     assert_eq!(second.text("lamp").await.as_deref(), Some("1"));
     assert!(wait_for_note(&second, "connection refused").await.cut_off);
     let _first = homes[0].start();
@@ -148,7 +144,8 @@ async fn a_stalled_initial_sync_is_shown() {
     let site = Site::new();
     let [first, second] = site.cluster::<2>("bootstrap_rate: 64KiB\n");
     let first = first.without_setting("seed_nodes").start_ready().await;
-    first.fill("large", 30, |_| noise(100_000)).await;
+    let mut random = Seed::choose().part(0);
+    first.fill("large", 30, |_| json_noise(&mut random, 100_000)).await;
     let second = second.start();
     second.wait_for_status("an initial sync", |status| status.filled.is_some()).await;
     first.kill();

@@ -11,7 +11,7 @@ use kvs_testing::sessions::Sessions;
 use crate::cluster::balancer::{Balancer, NODES, running};
 use crate::support::deployment::{Deployment, Role};
 use crate::support::{
-    DEADLINE, Home, KVS, PORT, Process, Site, all_connected, all_converged, last_release,
+    DEADLINE, Home, KVS, PORT, Process, Seed, Site, all_connected, all_converged, last_release,
     release_0_2, seed, wait,
 };
 
@@ -172,7 +172,8 @@ async fn upgrade_and_return(format: Format) {
     all_connected(&running(&nodes)).await;
     check_commands(&homes[0]);
     let addresses = homes.each_ref().map(Home::address);
-    let balancer = Balancer::start((site.ip(200), PORT).into(), addresses).await;
+    let balancer =
+        Balancer::start((site.ip(200), PORT).into(), addresses, Seed::choose().part(0)).await;
     let mut load = Load { nodes, sessions: balancer.start_sessions().await };
     let formats = [format.number(); NODES];
     let rounds = seed::rounds(1);

@@ -6,8 +6,9 @@ use kvs_client::{
     Absence, BatchItem, Field, ListOptions, MetadataPatch, ModeSetting, PageOptions, PutOptions,
     Value,
 };
+use rand::RngExt as _;
 
-use crate::support::{Process, Site, all_connected, all_converged, json, wait};
+use crate::support::{Process, Seed, Site, all_connected, all_converged, json, wait};
 
 /// The default limit of the size of a value.
 const MAX_VALUE: usize = 1 << 20;
@@ -121,13 +122,14 @@ async fn ttls_metadata_revisions_and_batches_are_replicated() {
     };
     wait::until("the batch is listed", listed).await;
 
-    first.put("often", json("1")).await.unwrap();
-    nodes[1].wait_for_value("often", "1").await;
-    second.put("often", json("2")).await.unwrap();
-    nodes[2].wait_for_value("often", "2").await;
-    third.put("often", json("3")).await.unwrap();
+    // Each version comes in the stream of another node, so a later one could overtake it.
+    for (writer, text) in nodes.iter().zip(["1", "2", "3"]) {
+        writer.put("often", text).await;
+        for node in &nodes {
+            node.wait_for_value("often", text).await;
+        }
+    }
     for node in &nodes {
-        node.wait_for_value("often", "3").await;
         let history = node.client().history("often", &PageOptions::default()).await.unwrap();
         assert_eq!(history.items.len(), 3);
         let mut origins: Vec<_> = history.items.iter().map(|revision| revision.origin).collect();
@@ -143,7 +145,7 @@ async fn values_of_any_bytes_and_size_are_replicated() {
     let site = Site::new();
     let nodes = three(&site).await;
     // The first does not compress, the second does.
-    let noise: Vec<u8> = (0..MAX_VALUE).map(|_| rand::random()).collect();
+    let noise: Vec<u8> = Seed::choose().part(0).random_iter().take(MAX_VALUE).collect();
     let values = [noise, vec![0; MAX_VALUE], (0..=255).collect(), Vec::new()];
     for (index, value) in values.iter().enumerate() {
         let from = nodes[index % 3].client();

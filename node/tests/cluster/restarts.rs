@@ -7,8 +7,9 @@ use kvs_client::{ClientError, Drained, MetadataPatch};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use super::reachability::noise;
-use crate::support::{Home, Process, Site, all_connected, all_converged, wait};
+use super::reachability::json_noise;
+use super::sessions::SLOW_DETECTION;
+use crate::support::{Home, Process, Seed, Site, all_connected, all_converged, wait};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stopped_node_restarts_at_another_address_and_catches_up() {
@@ -25,6 +26,7 @@ async fn a_stopped_node_restarts_at_another_address_and_catches_up() {
     second.fill("new", 500, |at| at.to_string()).await;
     first.put("old/000001", "\"changed\"").await;
     second.delete("old/000002").await;
+    all_converged(&[&first, &second]).await;
     let third = homes[2].at_address(SocketAddr::new(site.ip(33), 8123)).start();
     third.wait_until_ready().await;
     // It becomes ready only after it has synced.
@@ -103,7 +105,7 @@ async fn a_drain_counts_only_writes_that_another_node_has_confirmed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_drain_and_acks_count_the_writes_from_before_a_restart() {
     let site = Site::new();
-    let homes = site.cluster::<2>("session_wait: 300ms\nserve_while_syncing: true\n");
+    let homes = site.cluster::<2>(&format!("{SLOW_DETECTION}serve_while_syncing: true\n"));
     let [draining, other] = homes.each_ref().map(Home::start);
     all_connected(&[&draining, &other]).await;
     other.kill();
@@ -135,6 +137,8 @@ async fn a_killed_node_restarts_and_catches_up() {
     third.kill();
     first.put("mine/000000", "\"theirs\"").await;
     second.fill("new", 300, |at| at.to_string()).await;
+    // The node that restarts may meet only one of the others before it is ready.
+    first.wait_for_value("new/000299", "299").await;
     let third = homes[2].start();
     third.wait_until_ready().await;
     assert_eq!(third.text("new/000299").await.as_deref(), Some("299"));
@@ -197,10 +201,15 @@ async fn a_bootstrap_continues_where_it_was_after_a_kill() {
     all_connected(&[&source, &empty]).await;
     empty.stop().await;
     second.wipe();
-    source.fill("many", 4_000, |at| if at % 2 == 0 { noise(4_000) } else { at.to_string() }).await;
+    let mut random = Seed::choose().part(0);
+    let text = |at: usize| {
+        if at.is_multiple_of(2) { json_noise(&mut random, 4_000) } else { at.to_string() }
+    };
+    source.fill("many", 4_000, text).await;
     source.delete("many/000001").await;
 
-    let slow = second.with_settings("bootstrap_rate: 2MiB\n");
+    // The copy must not end while the test is held up for a moment.
+    let slow = second.with_settings("bootstrap_rate: 1MiB\n");
     let mut reached = 0.0;
     for _ in 0..2 {
         let node = slow.start();
@@ -274,7 +283,7 @@ async fn a_rolling_upgrade_ends_with_the_newest_format() {
     first = homes[0].start();
     second.stop().await;
     second = homes[1].start();
-    second.wait_until_ready().await;
+    all_connected(&[&first, &second, &third]).await;
 
     third.stop().await;
     let refused = upgrade_format(&first).await.unwrap_err();

@@ -77,7 +77,8 @@ async fn a_node_that_lacks_a_write_says_so_and_answers_once_it_has_it() {
     site.network.heal();
     all_connected(&nodes.each_ref()).await;
     all_converged(&nodes.each_ref()).await;
-    let read = continue_at(first, &elsewhere).get("a").await.unwrap();
+    // The proof that a node has a write can arrive later than the write.
+    let read = continue_at(first, &elsewhere).with_session_wait(30).get("a").await.unwrap();
     assert_eq!(read.value.as_bytes(), b"2");
 }
 
@@ -111,7 +112,8 @@ async fn every_write_waits_for_the_defaults_that_its_session_knows() {
 
     site.network.heal();
     all_connected(&nodes.each_ref()).await;
-    all_converged(&nodes.each_ref()).await;
+    let is_served = async || continue_at(third, &author).get("other").await;
+    wait::until("the node has all that the session knows", is_served).await;
     site.network.isolate(3);
     // The node lacks this value, but has the defaults.
     author.put("other", json("2")).await.unwrap();
@@ -250,6 +252,8 @@ async fn a_watch_goes_on_at_another_node() {
     let mut watch = nodes[0].client().watch("", None).await.unwrap();
     for round in 0..30 {
         let (here, elsewhere) = (&nodes[round % 3], &nodes[(round + 1) % 3]);
+        // Only the writes of this round and the last may be on their way, however far a node has fallen behind.
+        all_converged(&nodes.each_ref()).await;
         let key = format!("k/{round}");
         here.put(&key, "1").await;
         expect_change(&mut watch, &key).await;
@@ -335,7 +339,7 @@ async fn a_write_is_on_as_many_disks_as_it_asks_for() {
 }
 
 /// A frozen node must still count as reachable when a request arrives, which would otherwise be refused at once.
-const SLOW_DETECTION: &str = "session_wait: 300ms\ngossip_interval: 1s\n";
+pub(super) const SLOW_DETECTION: &str = "session_wait: 300ms\ngossip_interval: 1s\n";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn too_few_acknowledgements_fail_a_move_and_a_strict_request() {

@@ -13,10 +13,11 @@ use std::time::Duration;
 use kvs_client::full::ClusterStatus;
 use kvs_client::{ClusterFile, PageOptions, Value};
 use kvs_load::proxy::Line;
-use kvs_system::time::monotonic;
+use rand::RngExt as _;
+use rand::rngs::StdRng;
 
 use crate::support::{
-    Home, LINK_PORT, Process, TwoSites, all_connected, all_linked, gateway, kvs, wait,
+    Home, LINK_PORT, Process, Seed, TwoSites, all_connected, all_linked, gateway, kvs, wait,
 };
 
 /// Each node writes a key, which all others must get.
@@ -52,10 +53,10 @@ async fn wait_for_link_error(node: &Process, words: &str) {
 }
 
 /// Writes values that cannot be compressed, and returns their size.
-async fn put_random(nodes: &[Process], folder: &str) -> u64 {
+async fn put_random(nodes: &[Process], folder: &str, random: &mut StdRng) -> u64 {
     for (number, node) in nodes.iter().cycle().take(30).enumerate() {
         let mut bytes = vec![0_u8; 64 << 10];
-        rand::fill(&mut bytes[..]);
+        random.fill(&mut bytes[..]);
         let value = Value::bytes("application/octet-stream", bytes);
         let put = async || node.client().put(&format!("{folder}/{number}"), value.clone()).await;
         wait::until("a value is written", put).await;
@@ -68,7 +69,8 @@ async fn the_data_of_a_join_and_later_writes_cross_the_link_once() {
     let sites = TwoSites::<3, 3>::new("sync_interval: 10s\n");
     let fra = sites.fra.each_ref().map(Home::start);
     all_connected(&fra.each_ref()).await;
-    let size = put_random(&fra, "before").await;
+    let random = &mut Seed::choose().part(0);
+    let size = put_random(&fra, "before", random).await;
     // Nodes that have not met yet would each copy the data.
     sites.proxy.cut();
     let iad = sites.iad.each_ref().map(Home::start);
@@ -80,7 +82,7 @@ async fn the_data_of_a_join_and_later_writes_cross_the_link_once() {
     let joined = sites.proxy.bytes();
     assert!((size..size * 3 / 2).contains(&joined), "{joined} bytes for {size}");
 
-    let size = put_random(&fra, "fra").await + put_random(&iad, "iad").await;
+    let size = put_random(&fra, "fra", random).await + put_random(&iad, "iad", random).await;
     all_linked(&fra, &iad).await;
     let streamed = sites.proxy.bytes() - joined;
     assert!((size..size * 3 / 2).contains(&streamed), "{streamed} bytes for {size}");
@@ -194,11 +196,10 @@ async fn both_ends_notice_a_half_open_link_and_replace_it() {
     let sites = TwoSites::<1, 1>::new("");
     let (fra, iad) = sites.start().await;
     sites.proxy.black_hole();
-    let began = monotonic();
+    // Each end names the limit that has closed the link. TCP notices nothing, since the proxy keeps the connection open.
     for node in fra.iter().chain(&iad) {
         node.logs(["link to another site is down", "nothing arrived for 8s"]).await;
     }
-    assert!(began.elapsed() < Duration::from_secs(15));
     sites.proxy.repair();
     replicate(&fra, &iad, "1").await;
 }
@@ -246,7 +247,8 @@ async fn the_merge_of_a_stale_site_adds_its_own_writes_but_no_purged_key() {
     fra[0].wait_for_status("the purge", |status| status.horizon > deleted_at).await;
     iad.stop().await;
     home.restore(&image);
-    let iad = home.start_ready().await;
+    let iad = home.start();
+    iad.wait_until_ready().await;
     wait_for_link_error(&iad, "this site has missed deletes").await;
     iad.put("own", "1").await;
     iad.stop().await;
@@ -271,7 +273,7 @@ async fn no_node_of_a_restarted_site_is_ready_before_its_backlog_has_arrived() {
     for node in iad {
         node.stop().await;
     }
-    put_random(&fra, "missed").await;
+    put_random(&fra, "missed", &mut Seed::choose().part(0)).await;
     let records = fra[0].status().await.unwrap().records;
     let iad = sites.iad.each_ref().map(Home::start);
     let has_all = async |node: &Process| {

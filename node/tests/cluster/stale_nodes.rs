@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use kvs_client::full::ClusterStatus;
 use kvs_client::{ClientError, WatchEvent};
 
+use super::disks::until_not_ready;
 use crate::support::{
     Home, PORT, Process, Site, all_connected, all_converged, import, json, kvs, problem, wait,
 };
@@ -84,10 +85,10 @@ async fn a_volume_restored_from_a_snapshot_revives_no_deleted_key_and_its_own_wr
     isolated.stop().await;
 
     all_connected(&[&first, &second, &third]).await;
+    let before = first.status().await.unwrap().records.unwrap();
     for index in 0..KEYS / 2 {
         second.delete(&key("thing", index)).await;
     }
-    let before = first.status().await.unwrap().records.unwrap();
     all_purged(&[&first, &second, &third], before, KEYS / 2).await;
     third.stop().await;
 
@@ -186,8 +187,9 @@ async fn both_processes_of_a_cloned_volume_refuse_writes_until_one_is_stopped() 
     refuses_writes_as_duplicate(&third).await;
     refuses_writes_as_duplicate(&clone).await;
     // Load balancers use the other nodes, which accept writes.
-    for (node, is_ready) in [(&first, true), (&second, true), (&third, false), (&clone, false)] {
-        assert_eq!(node.client().readyz().await.unwrap(), is_ready, "{}", node.address());
+    for (duplicate, other) in [(&third, &first), (&clone, &second)] {
+        until_not_ready(duplicate).await;
+        assert!(other.client().readyz().await.unwrap(), "{}", other.address());
     }
     first.put("meanwhile", "1").await;
     second.wait_for_value("meanwhile", "1").await;

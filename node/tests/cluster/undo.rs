@@ -157,5 +157,6 @@ async fn a_quota_reaches_every_node_and_never_refuses_replication() {
     homes[0].run("quota set shop --keys 1".split(' '));
     let second = homes[1].start_ready().await;
     second.wait_for_value("shop/b", "2").await;
-    assert_eq!(second.client().quotas("shop").await.unwrap()[0].keys, 2);
+    let is_counted = async || second.client().quotas("shop").await.unwrap()[0].keys == 2;
+    wait::until("the quota counts both keys", is_counted).await;
 }

@@ -1,24 +1,19 @@
 //! The walkthrough of the documentation: two configurations on one machine, PUT on one node, GET on the
 //! other.
 
-use std::time::Duration;
-
 use kvs_client::Client;
 use rustix::process::Signal;
-use tokio::time::timeout;
 
 use crate::support::{Machine, Site, json, signal, wait};
 
-/// For a write to arrive on the other node. It takes milliseconds, unless the machine is busy.
-const REPLICATION_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// A machine with the configurations of two nodes, and a client for each.
+/// A machine with the configurations of two nodes, and a client for each. No periodic sync hides a write that the streams
+/// do not deliver.
 fn two_nodes() -> (Machine, [Client; 2]) {
     // Other programs may use these ports on 127.0.0.1.
     let (machine, ip) = (Machine::new(), Site::new().ip(1));
     let common = format!(
         "bind_address: {ip}\nallow_anonymous_read: true\nallow_anonymous_write: true\n\
-         auth_enabled: false\ndigest_leaves: 65536\n"
+         auth_enabled: false\ndigest_leaves: 65536\nsync_interval: 1h\n"
     );
     machine.file("node1.yaml", &format!("{common}port: 8081\ndata_dir: data1\n"));
     let second = format!("{common}port: 8082\ndata_dir: data2\nseed_nodes: [\"{ip}:8081\"]\n");
@@ -30,7 +25,7 @@ async fn wait_for_value(client: &Client, key: &str, text: &str) {
     let is_same = async || {
         client.get(key).await.is_ok_and(|stored| stored.value.as_bytes() == text.as_bytes())
     };
-    timeout(REPLICATION_TIMEOUT, wait::until(key, is_same)).await.expect("it is not replicated");
+    wait::until(&format!("{key} is replicated"), is_same).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -47,12 +42,11 @@ async fn two_nodes_on_one_machine_form_a_cluster() {
     wait_for_value(&first, "back", "1").await;
     first.delete("test/data").await.unwrap();
     let gone = async || second.get("test/data").await.err()?.absence();
-    let replicated = wait::until("the delete is replicated", gone);
-    timeout(REPLICATION_TIMEOUT, replicated).await.expect("the delete is not replicated");
+    wait::until("the delete is replicated", gone).await;
 
+    machine.run(["stop", "node1"]);
     let log = machine.log("node1");
     assert!(log.contains("the cluster file was sent to a new node"), "{log}");
-    machine.run(["stop", "node1"]);
     machine.run(["stop", "node2.yaml"]);
     assert!(machine.log("node1").contains("stopped") && machine.log("node2").contains("stopped"));
     for name in ["node1", "node2"] {

@@ -3,6 +3,8 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::process::{Command, Output};
 
+use kvs_testing::loopback;
+
 use super::{Home, Process, Site};
 
 /// Homes in three network namespaces.
@@ -51,8 +53,10 @@ impl Network {
 
     fn of_family(count: u8, is_v6: bool) -> Self {
         assert!(rustix::process::geteuid().is_root(), "network namespaces need root");
-        let [second, third]: [u8; 2] = rand::random();
+        // The routes of two bridges with the same network would hide each other.
+        let [_, second, third] = loopback::network();
         let network = Self {
+            // A test that was killed leaves its bridge behind, so the name must not follow from the seed.
             name: format!("kvs{:06x}", rand::random::<u32>() >> 8),
             prefix: [10, second, third],
             count,

@@ -91,7 +91,12 @@ impl Process {
     }
 
     /// Writes `count` keys in batches.
-    pub(crate) async fn fill(&self, folder: &str, count: usize, text: impl Fn(usize) -> String) {
+    pub(crate) async fn fill(
+        &self,
+        folder: &str,
+        count: usize,
+        mut text: impl FnMut(usize) -> String,
+    ) {
         let item =
             |index: usize| BatchItem::put(format!("{folder}/{index:06}"), json(&text(index)));
         let items: Vec<BatchItem> = (0..count).map(item).collect();
@@ -151,13 +156,15 @@ pub(crate) async fn all_ready(nodes: &[&Process]) {
     }
 }
 
-/// Waits until each node is ready and receives the log stream of every other.
+/// Waits until each node is ready, knows every other as a member, and receives its log stream. The stream of a new member
+/// can open before its record has arrived, and until then it does not count for acknowledgements or commands.
 pub(crate) async fn all_connected(nodes: &[&Process]) {
     all_ready(nodes).await;
     let others = nodes.len() - 1;
     for node in nodes {
         let open = |status: &ClusterStatus| {
-            let open = status.peers.iter().filter(|peer| peer.reachable && peer.stream == "open");
+            let open =
+                status.other_members().filter(|peer| peer.reachable && peer.stream == "open");
             open.count() >= others
         };
         node.wait_for_status("open streams", open).await;

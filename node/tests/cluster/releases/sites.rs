@@ -110,7 +110,7 @@ impl Fleet {
 
     async fn restart(&mut self, index: usize, program: &Path) {
         self.processes.remove(&index).unwrap().stop().await;
-        let process = self.homes[index].with_program(program).start_ready().await;
+        let process = self.homes[index].with_program(program).start();
         process.wait_until_ready().await;
         let version = process.client().health().await.unwrap().version;
         assert_eq!(version == env!("CARGO_PKG_VERSION"), program == Path::new(KVS), "{version}");

@@ -16,8 +16,8 @@ async fn assert_apart(fra: &Process, iad: &Process) {
 }
 
 /// Takes the steps of the manual, after which both sites have the writes of both.
-/// Returns the log of the node that joined.
-async fn join_again(fra: &[Process], [iad]: [Process; 1], home: &Home) -> String {
+/// Returns the node that joined.
+async fn join_again(fra: &[Process], [iad]: [Process; 1], home: &Home) -> [Process; 1] {
     iad.stop().await;
     let mut reset = kvs();
     reset.args(["reset-identity", "--yes"]).current_dir(home.folder()).env("HOME", home.folder());
@@ -27,7 +27,7 @@ async fn join_again(fra: &[Process], [iad]: [Process; 1], home: &Home) -> String
     home.run(["cluster", "kept", "--merge"]);
     fra[0].wait_for_value("iad", "1").await;
     replicate(fra, &iad, "1").await;
-    iad[0].log()
+    iad
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -171,8 +171,8 @@ async fn a_site_that_forgot_the_other_has_its_writes_in_the_backup_and_in_no_res
     iad[0].wait_for_status("its watermark", |status| status.held > now).await;
     iad[0].put("last", "1").await;
     sites.proxy.repair();
-    let log = join_again(&fra, iad, &sites.iad[0]).await;
-    assert!(log.contains("no rescue file is written"), "{log}");
+    let [iad] = join_again(&fra, iad, &sites.iad[0]).await;
+    iad.logs(["no rescue file is written"]).await;
     fra[0].wait_for_value("last", "1").await;
     assert_eq!(sites.iad[0].rescue_files().len(), 0);
 }

@@ -75,7 +75,8 @@ async fn a_member_that_returns_while_its_site_rejoins_neither_blocks_it_nor_is_c
     let before = wait::until("the site rejoins", async || asked.client().rejoin_site().await).await;
     sites.proxy.cut();
     asked.wait_for_status("a new id", |status| status.node != before.node).await;
-    let iad = [asked, sites.iad[1].start_ready().await];
+    let iad = [asked, sites.iad[1].start()];
+    iad[1].wait_until_ready().await;
     sites.proxy.repair();
     iad[1].wait_for_status("its kept store", |status| !status.kept_stores.is_empty()).await;
     all_linked(&fra, &iad).await;
@@ -97,7 +98,8 @@ async fn a_stale_site_replaces_its_former_ids_and_is_never_copied() {
     fra[0].wait_for_status("the purge", |status| status.horizon > deleted_at).await;
     iad.stop().await;
     home.restore(&image);
-    let iad = [home.start_ready().await];
+    let iad = [home.start()];
+    iad[0].wait_until_ready().await;
     wait_for_link_error(&fra[0], "site iad has missed deletes").await;
     assert_eq!(fra[0].client().rejoin_site().await.unwrap_err().status(), Some(409));
     wait_for_link_error(&iad[0], ADVICE).await;
