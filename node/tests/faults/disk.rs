@@ -4,10 +4,10 @@ mod audit;
 mod deletes;
 mod store;
 
-use std::net::{TcpListener, UdpSocket};
 use std::process::Command;
 
 use kvs_client::{BatchItem, BatchOutcome, Client, ClientError};
+use kvs_testing::loopback;
 
 use crate::faults::inspect::{self, check};
 use crate::faults::small_disk::{self, Ballast};
@@ -167,11 +167,9 @@ fn a_new_node_does_not_start_without_space_for_data() {
 fn a_node_without_space_for_its_clusters_data_names_the_disk() {
     small_disk::with(DISK_MIB, async |folder| {
         // The seed node never responds, so the node waits to join.
-        let seed = TcpListener::bind("127.0.0.1:0").unwrap();
-        let address = seed.local_addr().unwrap();
-        let _datagrams = UdpSocket::bind(address).unwrap();
+        let seed = loopback::address();
         let settings =
-            format!("join_only: true\ncluster_file: cluster.kvs\nseed_nodes: [\"{address}\"]\n");
+            format!("join_only: true\ncluster_file: cluster.kvs\nseed_nodes: [\"{seed}\"]\n");
         let home = Home::at(folder, &settings);
         let new = ["cluster", "new", "--out", "cluster.kvs"];
         let made = kvs().args(new).current_dir(folder).status();
@@ -192,7 +190,7 @@ fn a_node_without_space_for_its_clusters_data_names_the_disk() {
 
 #[test]
 #[ignore = "needs a mount namespace: root, or unprivileged user namespaces"]
-fn writes_succeed_again_once_there_are_free_inodes() {
+fn a_node_logs_a_lack_of_inodes_and_accepts_writes_again_once_that_has_ended() {
     small_disk::with(1024, async |folder| {
         let limit_inodes = |count: u64| {
             let options = format!("remount,nr_inodes={count}");
@@ -209,11 +207,17 @@ fn writes_succeed_again_once_there_are_free_inodes() {
         let node = home.start_ready().await;
         let client = node.client();
         limit_inodes(300);
-        let filled = (0..300).try_for_each(|at| std::fs::write(folder.join(at.to_string()), ""));
-        assert!(filled.is_err());
+        let use_up_inodes = || {
+            while tempfile::NamedTempFile::new_in(folder).is_ok_and(|file| file.keep().is_ok()) {}
+        };
         let value = json(&format!("{:?}", noise(&mut Seed::choose().part(0), 900_000)));
         let put = async || client.put("large", value.clone()).await;
-        wait::until("a write is refused", async || put().await.is_err()).await;
+        let has_noticed = async || {
+            // The node frees an inode whenever it deletes a file.
+            use_up_inodes();
+            put().await.is_err() && node.log().contains("has free bytes, but no free inodes")
+        };
+        wait::until("the node refuses a write, and logs why", has_noticed).await;
         limit_inodes(10_000);
         wait::until("a write succeeds", put).await;
     });

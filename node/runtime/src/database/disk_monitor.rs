@@ -81,6 +81,18 @@ enum Finding {
     },
 }
 
+impl Finding {
+    /// For a store that reports a lack of space although its disk has free bytes. The system has one error for a lack of
+    /// bytes, of inodes and of quota.
+    const fn despite_free_bytes(can_write: bool, free_inodes: Option<u64>) -> Self {
+        match (can_write, free_inodes) {
+            (true, _) => Self::NotResumed { free_inodes },
+            (false, Some(0)) => Self::OutOfInodes,
+            (false, _) => Self::State(Some(DiskFault::Full)),
+        }
+    }
+}
+
 /// Decides when the store is reopened. It resumes by itself after a lack of bytes, but never if it could not create a log
 /// file, as happens without free inodes.
 #[derive(Default)]
@@ -98,7 +110,12 @@ impl Recovery {
                 *self = Self::default();
                 return Continue(found);
             }
-            Finding::OutOfInodes => *self = Self { waited: 0, lacked_inodes: true },
+            Finding::OutOfInodes => {
+                if !self.lacked_inodes {
+                    tracing::error!("writes fail: the disk has free bytes, but no free inodes");
+                }
+                *self = Self { waited: 0, lacked_inodes: true };
+            }
             Finding::NotResumed { free_inodes } => {
                 self.waited += 1;
                 let has_inodes_again = self.lacked_inodes && free_inodes >= Some(INODES_TO_REOPEN);
@@ -203,11 +220,9 @@ fn examine(store: &dyn Store, folder: &Path, was_hung: bool) -> Finding {
     match (has_failed, refuses_writes) {
         (true, false) => Finding::NeedsReopening,
         (true, true) => Finding::State(Some(DiskFault::Failing)),
-        (false, _) if is_full && !is_low => match (store.probe_disk(), free_inodes(folder)) {
-            (Ok(()), free_inodes) => Finding::NotResumed { free_inodes },
-            (Err(_), Some(0)) => Finding::OutOfInodes,
-            (Err(_), _) => Finding::State(Some(DiskFault::Full)),
-        },
+        (false, _) if is_full && !is_low => {
+            Finding::despite_free_bytes(store.probe_disk().is_ok(), free_inodes(folder))
+        }
         (false, _) if is_full => Finding::State(Some(DiskFault::Full)),
         (false, _) => Finding::State(store.damage().map(|_| DiskFault::Damaged)),
     }
@@ -235,14 +250,19 @@ mod tests {
         let checks_until_reopened = |before: &[Finding], inodes| {
             let mut recovery = Recovery::default();
             assert!(before.iter().all(|finding| recovery.record(finding).is_continue()));
-            let stuck = Finding::NotResumed { free_inodes: Some(inodes) };
+            let stuck = Finding::despite_free_bytes(true, Some(inodes));
             (1..=RESUMED_WITHIN).find(|_| recovery.record(&stuck).is_break()).unwrap()
         };
-        let full = || Finding::State(Some(DiskFault::Full));
-        assert_eq!(checks_until_reopened(&[full(), Finding::OutOfInodes], 1_000), 1);
-        assert_eq!(checks_until_reopened(&[Finding::OutOfInodes], 1), RESUMED_WITHIN);
-        assert_eq!(checks_until_reopened(&[full()], 1_000), RESUMED_WITHIN);
-        let resumed = [Finding::OutOfInodes, Finding::State(None), full()];
+        let refusal = |free_inodes| Finding::despite_free_bytes(false, free_inodes);
+        assert_eq!(checks_until_reopened(&[refusal(Some(1)), refusal(Some(0))], 1_000), 1);
+        assert_eq!(checks_until_reopened(&[refusal(Some(0))], INODES_TO_REOPEN), 1);
+        assert_eq!(
+            checks_until_reopened(&[refusal(Some(0))], INODES_TO_REOPEN - 1),
+            RESUMED_WITHIN
+        );
+        assert_eq!(checks_until_reopened(&[refusal(Some(1))], 1_000), RESUMED_WITHIN);
+        assert_eq!(checks_until_reopened(&[refusal(None)], 1_000), RESUMED_WITHIN);
+        let resumed = [refusal(Some(0)), Finding::State(None), refusal(Some(1))];
         assert_eq!(checks_until_reopened(&resumed, 1_000), RESUMED_WITHIN);
     }
 }
