@@ -1,5 +1,6 @@
 //! Every fault of a machine in every role of a node. Each cell of that table has nodes of its own, and must obey each
-//! [`Law`](trial::Law). Its name is `ROLE/FAULT`, such as `hub/disk-hung` or `lone/table-flipped`.
+//! [`Law`](trial::Law). Its name is `ROLE/FAULT`, such as `hub/disk-hung` or `lone/table-flipped`. A cell that fails prints
+//! the logs of its nodes, each below a line that begins with `=== ROLE/FAULT`.
 //!
 //! | Variable | Meaning |
 //! | --- | --- |
@@ -21,7 +22,7 @@ use kvs_system::time::monotonic;
 use self::clocks::ClockFault;
 use self::files::{Damage, FileKind};
 use self::trial::{Law, Violation};
-use crate::support::deployment::Role;
+use crate::support::deployment::{Deployment, Role};
 use crate::support::{DiskFault, seed};
 
 /// Cells mostly wait, so several share a processor.
@@ -94,7 +95,7 @@ impl Cell {
         !matches!(self.fault, Fault::File(kind, damage) if !kind.can_have(damage, self.role))
     }
 
-    /// Runs in a thread of its own, so that a panic ends only this cell.
+    /// Runs in a thread of its own, so that a panic ends only this cell, and its logs have its name.
     fn violations(&self) -> Vec<Violation> {
         let Self { role, fault, .. } = *self;
         let trial = async move || match fault {
@@ -120,6 +121,23 @@ impl Cell {
         println!("{report}");
         (!violations.is_empty()).then_some(report)
     }
+}
+
+#[tokio::test]
+async fn the_logs_of_a_cell_have_its_name_and_every_start_of_every_node() {
+    let mut deployment = Deployment::start(Role::Edge, &mut |home| home).await.unwrap();
+    deployment.nodes[1].restart().await;
+    for node in &deployment.nodes {
+        node.process.logs(["Data directory"]).await;
+    }
+    let logs = deployment.take_logs();
+    let heading = format!("=== {}: output of ", thread::current().name().unwrap());
+    let parts: Vec<_> = logs.split(&heading).skip(1).collect();
+    let found: Vec<_> = parts.iter().map(|part| part.split(' ').next().unwrap()).collect();
+    assert_eq!(found, ["hub1", "edge1", "edge1", "edge2"], "{logs}");
+    let has_stopped = |part: &&str| part.contains("stopping after requests in flight");
+    assert!(parts.iter().map(has_stopped).eq([false, true, false, false]), "{logs}");
+    assert!(parts[2].contains(", start 2:\n") && parts[2].contains("Data directory"), "{logs}");
 }
 
 #[test]

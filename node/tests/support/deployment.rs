@@ -3,8 +3,8 @@
 mod node;
 
 use std::any::Any;
-use std::fs;
 use std::time::Duration;
+use std::{fs, thread};
 
 use kvs_system::time::monotonic;
 
@@ -45,6 +45,8 @@ impl Role {
 /// Changes the home of each node before its first start, in the order of [`Deployment::nodes`].
 type Equip<'a> = &'a mut dyn FnMut(Home) -> Home;
 
+/// Its checks return errors instead of panicking. So it prints the logs of its nodes whenever it is dropped, unless it
+/// has [passed](Self::pass).
 #[derive(Debug, Default)]
 pub(crate) struct Deployment {
     pub(crate) nodes: Vec<Node>,
@@ -199,6 +201,24 @@ impl Deployment {
             eventually(async || node.has(&self.content).await).await?;
         }
         Ok(())
+    }
+
+    /// Ends its nodes without printing their logs.
+    pub(crate) fn pass(mut self) {
+        self.nodes.clear();
+    }
+
+    /// Ends its nodes, and returns their logs. Their headings have the name of the thread, which is that of a test or a cell.
+    pub(crate) fn take_logs(&mut self) -> String {
+        let label = thread::current().name().unwrap_or_default().to_owned();
+        self.nodes.drain(..).flat_map(|mut node| node.take_logs(&label)).collect()
+    }
+}
+
+impl Drop for Deployment {
+    fn drop(&mut self) {
+        // In one piece, since other deployments may fail at the same time.
+        print!("{}", self.take_logs());
     }
 }
 

@@ -68,6 +68,13 @@ impl Process {
         self.log.lock().unwrap().clone()
     }
 
+    /// Kills it unless it has ended, and takes its whole output, which a failed test then does not print.
+    pub(super) fn take_log(&mut self) -> String {
+        self.child.kill().unwrap();
+        wait::block_until("the node exits", || self.has_exited());
+        std::mem::take(&mut self.log.lock().unwrap())
+    }
+
     /// The error with which it has ended. That need not be the last line, since its two outputs are read separately.
     pub(crate) fn exit_message(&self) -> String {
         let log = self.log();
@@ -140,7 +147,7 @@ impl Drop for Process {
         // Fails if it has exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
-        if thread::panicking() {
+        if thread::panicking() && !self.log().is_empty() {
             println!("=== output of {}:\n{}", self.address, self.log());
         }
     }

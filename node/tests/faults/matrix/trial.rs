@@ -115,6 +115,9 @@ impl Trial {
     pub(super) async fn finish(mut self) -> Vec<Violation> {
         self.check(Law::AllHeals, Self::heals).await;
         self.check(Law::DataSurvives, Self::has_all_data).await;
+        if self.violations.is_empty() {
+            self.deployment.pass();
+        }
         self.violations
     }
 

@@ -23,13 +23,16 @@ pub(crate) struct Node {
     /// Its clients write below this key.
     pub(crate) prefix: &'static str,
     http: reqwest::Client,
+    /// The output of each of its earlier processes.
+    earlier_logs: Vec<String>,
 }
 
 impl Node {
     pub(super) fn start(name: String, home: Home, prefix: &'static str) -> Self {
         let builder = reqwest::Client::builder().no_proxy().tls_certs_only([]).timeout(TIMEOUT);
         let builder = builder.pool_max_idle_per_host(0).unix_socket(home.data().join("admin.sock"));
-        Self { name, process: home.start(), home, prefix, http: builder.build().unwrap() }
+        let http = builder.build().unwrap();
+        Self { name, process: home.start(), home, prefix, http, earlier_logs: Vec::new() }
     }
 
     /// Stops its process, unless that has ended.
@@ -42,7 +45,18 @@ impl Node {
 
     pub(crate) async fn restart(&mut self) {
         self.stop().await;
+        self.earlier_logs.push(self.process.take_log());
         self.process = self.home.start();
+    }
+
+    /// Kills its process. Returns the output of each process that it has had, below a heading with `label`.
+    pub(super) fn take_logs(&mut self, label: &str) -> Vec<String> {
+        let (name, address) = (&self.name, self.home.address());
+        let logs = self.earlier_logs.drain(..).chain([self.process.take_log()]);
+        let with_heading = |(log, start)| {
+            format!("=== {label}: output of {name} at {address}, start {start}:\n{log}")
+        };
+        logs.zip(1..).map(with_heading).collect()
     }
 
     /// Waits for the outcome of its start: it is ready, or it refuses by exiting or by reporting a lost or damaged file.
