@@ -283,7 +283,7 @@ async fn every_node_of_the_hub_lists_an_edge_that_moves_between_them() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the program of release 0.2 in KVS_RELEASED_0_2"]
-async fn an_old_edge_gets_a_deployment_and_is_listed_as_unable_to_confirm_it() {
+async fn an_edge_of_release_0_2_gets_a_deployment_and_is_listed_as_unable_to_confirm_it() {
     let hub = Hub::start("").await;
     let home = hub.site.home(2, &hub.invite(SHOP));
     let edge = start_edge(&home.with_program(&release_0_2())).await;
@@ -299,7 +299,7 @@ async fn an_old_edge_gets_a_deployment_and_is_listed_as_unable_to_confirm_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the program of release 0.2 in KVS_RELEASED_0_2"]
-async fn an_edge_that_has_reported_to_an_old_hub_confirms_after_its_upgrade() {
+async fn an_edge_that_has_reported_to_a_hub_of_release_0_2_confirms_after_its_upgrade() {
     let mut hub = Hub::start("").await;
     hub.process.stop().await;
     hub.process = hub.home.with_program(&release_0_2()).start_ready().await;

@@ -149,7 +149,7 @@ async fn an_edge_that_is_not_shared_widens_a_prefix_and_keeps_a_dropped_one() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the program of release 0.2 in KVS_RELEASED_0_2"]
-async fn an_upgrade_heals_an_edge_that_took_its_copies_for_its_own_keys() {
+async fn an_upgrade_from_release_0_2_heals_an_edge_that_took_its_copies_for_its_own_keys() {
     for (sharing, own) in [(" --shared", "own"), (" --shared", "config/own"), ("", "own")] {
         let hub = Hub::start("").await;
         let home = hub.site.home(2, &hub.invite(&format!("{NARROW}{sharing}")));

@@ -5,7 +5,7 @@ use crate::support::release_0_2;
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the program of release 0.2 in KVS_RELEASED_0_2"]
-async fn an_old_edge_is_listed_with_what_it_mirrors_and_follows_after_its_upgrade() {
+async fn an_edge_of_release_0_2_is_listed_with_what_it_mirrors_and_follows_after_its_upgrade() {
     let hub = Hub::start("").await;
     hub.put("promo/a", "1").await;
     let home = hub.site.home(2, &hub.invite(SHOP));
@@ -24,7 +24,7 @@ async fn an_old_edge_is_listed_with_what_it_mirrors_and_follows_after_its_upgrad
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the program of release 0.2 in KVS_RELEASED_0_2"]
-async fn a_new_edge_works_with_an_old_hub_and_its_invitation_outlasts_revoked_keys() {
+async fn a_new_edge_works_with_a_hub_of_release_0_2_and_its_invitation_outlasts_revoked_keys() {
     let mut hub = Hub::start("").await;
     let old = hub.home.with_program(&release_0_2());
     hub.process.stop().await;

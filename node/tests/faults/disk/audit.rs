@@ -47,7 +47,7 @@ fn a_new_store_warns_and_then_keeps_its_archives_within_a_tenth_of_the_disk() {
 
 #[test]
 #[ignore = "needs a mount namespace, and release 0.2 in KVS_RELEASED_0_2"]
-fn a_store_of_an_earlier_release_keeps_all_archives() {
+fn a_store_of_release_0_2_keeps_all_archives() {
     small_disk::with(DISK_MIB, async |folder| {
         let home = home(folder);
         home.with_program(&release_0_2()).start_ready().await.stop().await;
