@@ -80,6 +80,8 @@ impl Hub {
         let edge = start_edge(&home).await;
         edge.put("state/a", "1").await;
         until_value(&self.root, "state/a", Some("1")).await;
+        // The write is pending at the edge until that has the hub's answer.
+        until_mirrored(&administrator(&home)).await;
         (home, edge)
     }
 
@@ -181,6 +183,8 @@ async fn after_thirty_days_only_differences_travel_and_the_token_is_renewed() {
     let clock = TestClock::new(home);
     // The token of the invitation has expired by the second return.
     for (days, changed, most) in [(31, 0, 20_000), (380, 100, 238_400)] {
+        // A report that is still on its way would end the silence.
+        hub.until_listed(|edge| edge.state == "ok").await;
         edge.stop().await;
         fill((0..changed).map(|at| at * 100).collect(), "b").await;
         hub.clock.pass(days * DAY);

@@ -21,7 +21,8 @@ pub(super) fn files(home: &Home, extension: &str) -> Vec<PathBuf> {
     let entries = fs::read_dir(home.data().join("store")).unwrap();
     let mut files: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
     files.retain(|path| path.extension().is_some_and(|found| found == extension));
-    files.sort_by_key(|path| fs::metadata(path).unwrap().len());
+    // A running node may delete a file at any time.
+    files.sort_by_cached_key(|path| fs::metadata(path).map_or(0, |file| file.len()));
     files
 }
 
@@ -123,22 +124,24 @@ async fn a_second_node_on_a_data_directory_names_the_process_of_the_first() {
     home.start_ready().await.stop().await;
 }
 
-/// Kills a node whose data is only in its write-ahead log. Returns the values of the keys.
-async fn killed() -> (Home, Vec<String>) {
+/// Kills a node whose data is only in its write-ahead log. Returns the values of the keys, and the length of the log
+/// before the last write of a client. The node may add writes of its own at any time.
+async fn killed() -> (Home, Vec<String>, u64) {
     let home = Home::new("");
     let node = home.start_ready().await;
     let texts = put_keys(&node.client()).await;
     // The state file is left as if the last write had not been synced.
     let state = fs::read(RocksStore::state_file(&home.data())).unwrap();
+    let length = fs::metadata(files(&home, "log").pop().unwrap()).unwrap().len();
     node.client().put("last", json("1")).await.unwrap();
     node.kill();
     fs::write(RocksStore::state_file(&home.data()), state).unwrap();
-    (home, texts)
+    (home, texts, length)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn with_a_flipped_byte_in_its_log_a_node_does_not_start_and_names_the_file() {
-    let (home, _) = killed().await;
+    let (home, ..) = killed().await;
     let log = files(&home, "log").pop().unwrap();
     flip(&log, usize::try_from(fs::metadata(&log).unwrap().len()).unwrap() / 2);
     let (code, output) = home.failed_start().await;
@@ -149,10 +152,10 @@ async fn with_a_flipped_byte_in_its_log_a_node_does_not_start_and_names_the_file
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_truncated_log_loses_only_its_incomplete_end() {
-    let (home, texts) = killed().await;
+    let (home, texts, complete) = killed().await;
     let log = files(&home, "log").pop().unwrap();
     let file = OpenOptions::new().write(true).open(&log).unwrap();
-    file.set_len(fs::metadata(&log).unwrap().len() - 10).unwrap();
+    file.set_len(complete + 40).unwrap();
     let node = home.start_ready().await;
     let client = node.client();
     for (number, text) in texts.iter().enumerate() {

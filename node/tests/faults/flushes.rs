@@ -8,9 +8,10 @@ use rand::RngExt as _;
 use crate::support::{Disk, Home, Seed, json};
 
 /// Commits in one count.
-const COMMITS: u32 = 200;
-/// The node also flushes for background work, so the least of several counts is taken.
-const ROUNDS: usize = 5;
+const COMMITS: u64 = 20;
+/// The node also flushes for background work, more often per commit on a slow machine. So the least of many short
+/// counts is taken.
+const ROUNDS: usize = 50;
 
 fn write_ahead_logs(home: &Home) -> usize {
     let files = fs::read_dir(home.data().join("store")).unwrap().map(|file| file.unwrap().path());
@@ -37,6 +38,5 @@ async fn a_commit_flushes_the_disk_once_also_after_a_memtable_has_filled() {
         }
         counts.push(disk.flushes() - before);
     }
-    let (least, commits) = (*counts.iter().min().unwrap(), u64::from(COMMITS));
-    assert!((commits..=commits * 105 / 100).contains(&least), "{counts:?} for {commits} commits");
+    assert_eq!(counts.iter().min(), Some(&COMMITS), "{counts:?}");
 }

@@ -40,7 +40,7 @@ async fn recovers_from_one_error(files: &str) {
     // Without further writes, the node must notice the error by itself.
     node.logs([REOPENED]).await;
     wait::until("a write succeeds", async || put(&client, &ledger, 0).await).await;
-    assert!(client.readyz().await.unwrap());
+    node.wait_until_ready().await;
     inspect::check(&client, &ledger).await;
     node.stop().await;
     inspect::check_store(&home.data());

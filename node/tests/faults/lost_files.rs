@@ -51,7 +51,10 @@ async fn used(settings: &str) -> Home {
 
 /// An interrupted compaction leaves tables that the store does not need.
 fn remove_unused_tables(home: &Home) {
-    let (folder, options) = (home.data().join("store"), Options::default());
+    let (folder, mut options) = (home.data().join("store"), Options::default());
+    // The node has this option too. Without it, RocksDB crashes in a read-only open if the manifest lists a log, as it does
+    // after a kill during a flush: https://github.com/facebook/rocksdb/issues/13235
+    options.set_track_and_verify_wals_in_manifest(true);
     let columns = DB::list_cf(&options, &folder).unwrap();
     let store = DB::open_cf_for_read_only(&options, &folder, columns, false).unwrap();
     let live = store.live_files().unwrap();
@@ -63,22 +66,27 @@ fn remove_unused_tables(home: &Home) {
 }
 
 /// All files below a folder, except for the one with the id of the last process.
-fn content(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
-    let mut all = BTreeMap::new();
+fn paths(folder: &Path) -> Vec<PathBuf> {
+    let mut all = Vec::new();
     for path in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
         if path.is_dir() {
-            all.extend(content(&path));
+            all.extend(paths(&path));
         } else if path.is_file() && !path.ends_with("kvs.lock") {
-            all.insert(path.clone(), fs::read(path).unwrap());
+            all.push(path);
         }
     }
     all
 }
 
+/// Only for a stopped node, since a running one replaces and deletes files.
+fn content(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    paths(folder).into_iter().map(|path| (path.clone(), fs::read(path).unwrap())).collect()
+}
+
 /// The last file that has this in its path.
 fn find(home: &Home, part: &str) -> PathBuf {
     let has_part = |path: &PathBuf| path.to_str().unwrap().contains(part);
-    content(&home.data()).into_keys().rfind(has_part).unwrap_or_else(|| panic!("no {part}"))
+    paths(&home.data()).into_iter().filter(has_part).max().unwrap_or_else(|| panic!("no {part}"))
 }
 
 /// Returns the message of a start that fails and changes nothing, so that any number of them would not.

@@ -34,9 +34,9 @@ async fn clients_that_use_up_all_descriptors_do_not_stop_the_store() {
     let client = node.client();
     put(&client, &ledger, 0).await.unwrap();
 
+    let (began, mut written) = (monotonic(), 0);
     let clients = crowd(node.address(), 2 * HARD);
     node.logs(["clients are refused"]).await;
-    let (began, mut written) = (monotonic(), 0);
     while written < WRITES {
         match put(&client, &ledger, written).await {
             Ok(()) => written += 1,
@@ -45,7 +45,8 @@ async fn clients_that_use_up_all_descriptors_do_not_stop_the_store() {
         }
         assert!(began.elapsed() < 2 * wait::DEADLINE, "only {written} writes succeeded");
     }
-    assert_eq!(node.log().matches("clients are refused").count(), 1);
+    let warnings = node.log().matches("clients are refused").count() as u64;
+    assert!(warnings <= 1 + began.elapsed().as_secs() / 60, "it warns more than once a minute");
 
     drop(clients);
     wait::until("new clients are served", async || node.client().readyz().await).await;

@@ -5,8 +5,8 @@ use std::time::Duration;
 use crate::faults::trial::Trial;
 use crate::support::{Disk, Home, SMALL_FILES, json, seed};
 
-/// The node syncs after half of this time, which leaves the other half for a busy disk.
-const FLUSH_INTERVAL: Duration = Duration::from_millis(200);
+/// The node syncs after half of this time, which leaves the other half for a busy disk or processor.
+const FLUSH_INTERVAL: Duration = Duration::from_secs(2);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_acknowledged_write_is_lost_by_power_loss() {

@@ -14,10 +14,8 @@ use crate::faults::clients::{Follower, Load};
 use crate::faults::inspect;
 use crate::support::{Allowance, DEADLINE, Disk, Home, Ledger, Lost, Process, Seed, wait};
 
-/// Limit for the acknowledged writes of a round.
+/// A round ends after a random number of acknowledged writes below this one, but not before it has outlasted the window.
 const MAX_WRITES: u64 = 1_500;
-/// The same if writes may be lost. A round then lasts several times as long as the window.
-const MAX_WRITES_WITH_A_WINDOW: u64 = 8_000;
 /// One round of this many begins with a start that is killed.
 const KILLED_START_EVERY: u32 = 4;
 /// One round of this many begins with a clean stop and a check of the store.
@@ -140,14 +138,14 @@ impl Trial {
         let client = process.client();
         let mut acknowledged = self.ledger.acknowledged();
         let before = *acknowledged.borrow();
-        let is_strict = self.window.is_zero();
-        let limit = if is_strict { MAX_WRITES } else { MAX_WRITES_WITH_A_WINDOW };
-        let enough = before + random.random_range(0..limit);
+        let enough = before + random.random_range(0..MAX_WRITES);
+        let earliest_end = monotonic() + self.window.mul_f64(random.random_range(1.25..2.0));
         let following =
             std::mem::take(&mut self.follower).follow(client.clone(), self.ledger.acknowledged());
         let ending = async {
             let load = Load::start(&client, &self.ledger, self.seed, round);
-            let waited = acknowledged.wait_for(|count| *count >= enough);
+            let waited =
+                acknowledged.wait_for(|count| *count >= enough && monotonic() >= earliest_end);
             timeout(DEADLINE, waited).await.expect("too few writes").unwrap();
             let end = monotonic();
             self.crash(process, random);

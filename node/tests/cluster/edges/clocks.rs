@@ -63,6 +63,7 @@ async fn a_clock_that_is_ahead_ends_no_lease_at_the_other_store() {
     put_lease(&hub.root, "catalog/lease", "1d").await;
     put_lease(&edge.client(), "state/lease", "1d").await;
     until_value(&hub.root, "state/lease", Some("1")).await;
+    edge.wait_for_value("catalog/lease", "1").await;
     edge.stop().await;
     let clock = TestClock::new(home);
     for (wrong, right, value) in [(&clock, &hub.clock, "2"), (&hub.clock, &clock, "3")] {

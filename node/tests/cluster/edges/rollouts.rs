@@ -74,7 +74,7 @@ impl Trial {
         let seed = Seed::choose();
         let mut trial =
             Self { writing, rounds, seed, sites, homes, processes, links, copies, shops };
-        trial.write(0, &mut seed.part(0)).await;
+        trial.write(0).await;
         let token = root_token(&trial.homes).await;
         for number in 1..=if rounds >= 100 { 10 } else { 2 } {
             trial.add_edge(number).await;
@@ -103,29 +103,32 @@ impl Trial {
     }
 
     async fn run(mut self) -> Arc<Counts> {
-        let (mut random, counts) = (self.seed.part(1), Arc::new(Counts::default()));
+        let (mut random, counts) = (self.seed.part(0), Arc::new(Counts::default()));
         let mut checkers = JoinSet::new();
         for live in &self.copies {
             checkers.spawn(check(live.clone(), counts.clone()));
         }
         for round in 1..self.rounds {
-            self.write(round, &mut random).await;
+            self.write(round).await;
             if round % ROUNDS_PER_FAULT == 1 {
                 self.change_faults(&mut random).await;
             }
         }
         self.heal().await;
-        self.write(self.rounds, &mut random).await;
+        self.write(self.rounds).await;
         self.until_delivered().await;
+        let have_checked = async || counts.whole.load(Relaxed) >= self.copies.len() as u64;
+        wait::until("the checks have seen whole copies", have_checked).await;
         println!("{:?}: {counts:?}", self.writing);
-        assert!(counts.whole.load(Relaxed) >= self.copies.len() as u64, "{counts:?}");
         counts
     }
 
     /// Writes through any node that runs, also at a site that is cut off.
-    async fn write(&self, round: u64, random: &mut StdRng) {
+    async fn write(&self, round: u64) {
+        // The number of attempts varies, and must not change any later choice.
+        let mut random = self.seed.part(1 + round);
         let put = |key| {
-            let value = Value::json(&(round, noise(random, VALUE_BYTES))).unwrap();
+            let value = Value::json(&(round, noise(&mut random, VALUE_BYTES))).unwrap();
             BatchItem::put(format!("shop/{key}"), value)
         };
         let items: Vec<_> = (0..KEYS).map(put).collect();

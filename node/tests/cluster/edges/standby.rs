@@ -8,7 +8,9 @@ use crate::support::{Site, all_connected};
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_with_a_damaged_token_loses_the_mirror_and_says_why() {
     let (hub, shop) = (Hub::start("").await, Site::new());
-    let [first, second] = shop.cluster(&hub.invite(SHOP));
+    // The second node would take the mirror over too early if it missed the first one for a moment.
+    let patience = "seed_timeout: 1m\ngossip_interval: 1s\n";
+    let [first, second] = shop.cluster(&(hub.invite(SHOP) + patience));
     let invitation = fs::read_to_string(hub.home.folder().join("invitation")).unwrap();
     let copy = first.folder().join("invitation");
     fs::write(&copy, &invitation).unwrap();
