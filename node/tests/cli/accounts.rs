@@ -9,7 +9,7 @@ use rcgen::{
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::support::{Machine, one_line, signal, stderr, stdout, wait};
+use crate::support::{LOCALHOST, Machine, one_line, signal, stderr, stdout, wait};
 
 /// A machine with one node that has authentication enabled.
 struct SecuredNode {
@@ -21,9 +21,9 @@ struct SecuredNode {
 impl SecuredNode {
     fn new() -> Self {
         let machine = Machine::new();
-        machine.file("node1.yaml", "port: 0\ndigest_leaves: 65536\ndata_dir: data\n");
+        machine.configure("node1", "");
         let greeting = machine.run(["start", "node1"]);
-        let url = machine.status("node1")["address"].as_str().unwrap().to_owned();
+        let url = format!("http://{}", machine.address("node1"));
         Self { machine, url, greeting }
     }
 
@@ -38,7 +38,7 @@ impl SecuredNode {
     }
 
     fn root(&self) -> String {
-        let kept = std::fs::read_to_string(self.machine.path("data/root-token")).unwrap();
+        let kept = std::fs::read_to_string(self.machine.path("data-node1/root-token")).unwrap();
         kept.trim().to_owned()
     }
 }
@@ -167,7 +167,7 @@ fn the_owner_of_the_data_needs_no_token() {
     let made = node.machine.kvs(["token", "create", "--root", "--local", "node1"]);
     let token = stdout(&{ made }.assert().success());
     assert!(node.run(token.trim(), ["token", "whoami"]).starts_with("root"));
-    let socket = node.machine.path("data/admin.sock");
+    let socket = node.machine.path("data-node1/admin.sock");
     let mode = std::os::unix::fs::PermissionsExt::mode(&socket.metadata().unwrap().permissions());
     assert_eq!(mode & 0o777, 0o600);
     let by_socket = format!("unix:{}", socket.display());
@@ -217,13 +217,12 @@ fn a_restored_node_has_the_users_and_refuses_tokens_of_the_old_cluster() {
     let made = node.run(&root, ["backup", "create", "--json"]);
     let made: Value = serde_json::from_str(&made).unwrap();
     node.machine.run(["stop", "node1"]);
-    let old = kvs_client::ClusterFile::load(&node.machine.path("data/cluster.kvs")).unwrap();
+    let old = kvs_client::ClusterFile::load(&node.machine.path("data-node1/cluster.kvs")).unwrap();
 
-    let file = format!("data/backups/{}.tar.zst", made["name"].as_str().unwrap());
-    let restore = ["backup", "restore", &file, "--data-dir", "data2"];
+    let file = format!("data-node1/backups/{}.tar.zst", made["name"].as_str().unwrap());
+    let restore = ["backup", "restore", &file, "--data-dir", "data-node2"];
     node.machine.run(restore);
-    node.machine.file("node2.yaml", "port: 0\ndigest_leaves: 65536\ndata_dir: data2\n");
-    let url = node.machine.start_configured("node2");
+    let url = node.machine.start_with("node2", "");
     let restored = SecuredNode { url, ..node };
     one_line(&restored.kvs(&root, ["get", "home/x"]).assert().code(1), ["key"]);
     let made = restored.machine.kvs(["token", "create", "--root", "--local", "node2"]);
@@ -250,8 +249,7 @@ fn forged(token: &str, other: &kvs_client::ClusterFile) -> String {
     format!("{signed}.{signature}")
 }
 
-const CONFIG: &str = "port: 0\ndigest_leaves: 65536\ndata_dir: data\n\
-    tls:\n  cert_file: node.pem\n  key_file: node.key\n  client_ca_file: ca.pem\n";
+const TLS: &str = "tls: {cert_file: node.pem, key_file: node.key, client_ca_file: ca.pem}";
 
 pub(crate) fn pem(kind: &str, der: &[u8]) -> String {
     let text = STANDARD.encode(der);
@@ -283,9 +281,7 @@ fn certify(machine: &Machine) {
 fn commands_authenticate_with_a_certificate_and_a_reload_changes_limits() {
     let machine = Machine::new();
     certify(&machine);
-    machine.file("node1.yaml", CONFIG);
-    machine.run(["start", "node1"]);
-    let url = machine.status("node1")["address"].as_str().unwrap().to_owned();
+    let url = machine.start_with("node1", &format!("{LOCALHOST}{TLS}"));
     assert!(url.starts_with("https://"), "{url}");
     let create = ["user", "create", "ann", "--scope", "*", "--local", "node1.yaml"];
     machine.run(create);
@@ -301,11 +297,11 @@ fn commands_authenticate_with_a_certificate_and_a_reload_changes_limits() {
     let absent = kvs(["ls", "--cert=none.pem"]).assert().code(1);
     one_line(&absent, ["none.pem"]);
 
-    machine.file("node1.yaml", &format!("{CONFIG}rate_limit: 1\nrate_limit_window: 24h\n"));
+    machine.change_config("node1", "rate_limit: 1\nrate_limit_window: 24h\n");
     signal(machine.pid("node1"), Signal::HUP);
     wait::block_until("the new limit holds", || {
         let asked = kvs(["get", "x"]).output().unwrap();
         String::from_utf8(asked.stderr).unwrap().contains("more than 1 reads in 86400s")
     });
-    assert!(machine.log("node1").contains("reloaded the TLS certificates"));
+    machine.wait_for_log("node1", "reloaded the TLS certificates");
 }

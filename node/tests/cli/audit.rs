@@ -2,15 +2,10 @@
 
 use serde_json::Value;
 
-use crate::support::{Machine, one_line, stdout, wait};
+use crate::support::{Machine, NO_AUTH, one_line, stdout, wait};
 
 fn start(machine: &Machine, name: &str) -> String {
-    let text = format!(
-        "port: 0\ndigest_leaves: 65536\ndata_dir: data-{name}\nauth_enabled: false\n\
-         audit_segment: 256\n"
-    );
-    machine.file(&format!("{name}.yaml"), &text);
-    machine.start_configured(name)
+    machine.start_with(name, &format!("{NO_AUTH}audit_segment: 256\n"))
 }
 
 fn signed_size(machine: &Machine, url: &str) -> u64 {
@@ -26,10 +21,10 @@ fn a_log_is_listed_and_verified() {
     machine.put(&url, "home/lamp", "1");
     machine.put(&url, "home/sock", "2");
     machine.kvs(["delete", "home/lamp", "--server", &url]).assert().success();
-    // One of them is the node's own membership record.
-    wait::block_until("every entry is signed", || signed_size(&machine, &url) >= 5);
     let by_key = ["audit", "list", "--key", "home/lamp", "--json", "--server", &url];
-    let listed = stdout(&machine.kvs(by_key).assert().success());
+    let listed = wait::block_until("the last entry is signed", || {
+        Some(machine.run(by_key)).filter(|listed| listed.lines().count() >= 2)
+    });
     let events: Vec<Value> =
         listed.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     let events: Vec<&str> = events.iter().map(|entry| entry["event"].as_str().unwrap()).collect();
@@ -55,10 +50,7 @@ fn a_log_is_listed_and_verified() {
 
     let refused = machine.kvs(["audit", "verify", "nowhere"]).assert().code(1);
     one_line(&refused, ["nowhere has no audit log"]);
-    let config = machine.config("node2");
-    let text = std::fs::read_to_string(&config).unwrap() + "tamper_logging_enabled: false\n";
-    machine.file("node2.yaml", &text);
-    machine.start_configured("node2");
+    machine.start_with("node2", &format!("{NO_AUTH}tamper_logging_enabled: false\n"));
     machine.kvs(["stop", "node2"]).assert().success();
     let refused = machine.kvs(["audit", "verify", "data-node2"]).assert().code(1);
     one_line(&refused, ["no audit log"]);

@@ -81,15 +81,14 @@ fn a_node_does_not_start_on_an_interrupted_restore() {
 
     machine.config("node2");
     let restore = ["backup", "restore", &file, "--data-dir", "data-node2"];
+    // A restore moves the cluster file into place last.
     let (partial, complete) =
-        (machine.path("data-node2/restoring"), machine.path("data-node2/store"));
+        (machine.path("data-node2/restoring/store"), machine.path("data-node2/cluster.kvs"));
     let mut child = machine.spawn(restore);
-    wait::block_until("the restore has begun", || {
-        partial.join("store").exists() || complete.exists()
-    });
+    wait::block_until("the restore has begun", || partial.exists() || complete.exists());
     child.kill().unwrap();
     child.wait().unwrap();
-    if partial.exists() {
+    if !complete.exists() {
         let refused = machine.kvs(["start", "node2"]).assert().failure();
         let error = String::from_utf8_lossy(&refused.get_output().stderr).into_owned();
         assert!(error.contains("was interrupted"), "{error}");

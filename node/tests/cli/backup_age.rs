@@ -6,7 +6,9 @@ use assert_cmd::Command;
 use kvs_testing::age::{PRIVATE_KEY, RECIPIENT, WRONG_KEY};
 
 use super::growth::start;
-use crate::support::{Machine, OneNode, last_release, one_line, stderr, stdout};
+use crate::support::{
+    DEADLINE, Machine, OneNode, last_release, one_line, release_0_2, stderr, stdout,
+};
 
 /// Returns the name of a backup in `backups` that has the key `a`.
 fn backed_up(machine: Machine, recipients: &str) -> (OneNode, String) {
@@ -61,7 +63,7 @@ fn each_command_needs_the_right_key_and_finds_the_archive_under_any_name() {
 fn an_invalid_recipient_is_refused_and_not_printed() {
     let machine = Machine::new();
     for wrong in [PRIVATE_KEY, &RECIPIENT[..61]] {
-        machine.file("a.yaml", &format!("port: 0\nbackup_recipients: [{RECIPIENT}, {wrong}]"));
+        machine.configure("a", &format!("backup_recipients: [{RECIPIENT}, {wrong}]"));
         let refused = machine.kvs(["run", "a.yaml"]).assert().failure();
         one_line(&refused, ["backup_recipients", "entry 2"]);
         assert!(!stderr(&refused).contains(wrong));
@@ -70,7 +72,7 @@ fn an_invalid_recipient_is_refused_and_not_printed() {
 
 #[test]
 #[ignore = "needs age, and the last release in KVS_RELEASED"]
-fn age_decrypts_a_backup_for_the_last_release_which_refuses_to_make_plain_ones() {
+fn age_decrypts_a_backup_for_the_last_release() {
     for kind in ["", "-pq"] {
         let machine = Machine::new();
         let folder = machine.path("");
@@ -89,6 +91,15 @@ fn age_decrypts_a_backup_for_the_last_release_which_refuses_to_make_plain_ones()
         let file = format!("backups/{name}.tar.zst");
         node.run(["backup", "verify", &file, "--key-file", "one"]);
         shell(format!("age -d -i two -o {file} {file}.age; $OLD backup verify {file}")).success();
-        one_line(&shell("$OLD run node1.yaml".to_owned()).failure(), ["backup_recipients"]);
     }
+}
+
+#[test]
+#[ignore = "needs release 0.2 in KVS_RELEASED_0_2"]
+fn release_0_2_refuses_to_start_instead_of_making_plain_backups() {
+    let machine = Machine::new();
+    let config = machine.configure("node1", &format!("backup_recipients: [{RECIPIENT}]"));
+    let mut run = Command::new(release_0_2());
+    run.arg("run").arg(config).env_clear().env("HOME", machine.path("home")).timeout(DEADLINE);
+    one_line(&run.assert().failure(), ["backup_recipients"]);
 }

@@ -12,7 +12,7 @@ use assert_cmd::Command;
 use kvs_testing::age;
 use serde_json::Value;
 
-use crate::support::{Machine, one_line, stdout};
+use crate::support::{Machine, NO_AUTH, one_line, stdout};
 
 const KEY: [(&str, &str); 3] = [
     ("AWS_ACCESS_KEY_ID", "S3RVER"),
@@ -28,15 +28,13 @@ fn with_key(mut command: Command, endpoint: &str) -> Command {
 /// Starts a node that backs up to S3, and returns its URL.
 fn start(machine: &Machine, endpoint: &str, recipients: &str) -> String {
     let prefix = machine.path("").file_name().unwrap().to_string_lossy().replace('.', "");
-    let config = format!(
-        "port: 0\nauth_enabled: false\ndigest_leaves: 65536\ndata_dir: data\nbackup_target: s3://kvs-test/{prefix}\n\
+    let settings = format!(
+        "{NO_AUTH}backup_target: s3://kvs-test/{prefix}\n\
          backup_s3:\n  endpoint: {endpoint}\n  access_key_id: S3RVER\n  \
          secret_access_key_file: secret\nbackup_recipients: [{recipients}]\n"
     );
-    machine.file("node1.yaml", &config);
     machine.file("secret", "S3RVER\n");
-    machine.kvs(["start", "node1"]).assert().success();
-    machine.status("node1")["address"].as_str().unwrap().to_owned()
+    machine.start_with("node1", &settings)
 }
 
 #[test]

@@ -18,7 +18,7 @@ struct Files {
 impl Files {
     fn new(settings: &str) -> Self {
         let (machine, key) = (Machine::new(), KeyPair::generate().unwrap());
-        machine.file("one.yaml", &format!("port: 0\ndigest_leaves: 65536\n{settings}\n"));
+        machine.configure("one", settings);
         machine.file("key.pem", &pem("PRIVATE KEY", key.serialized_der()));
         Self { machine, key }
     }
@@ -62,7 +62,7 @@ fn an_expired_certificate_is_reported_until_a_new_one_is_in_use() {
     assert_eq!(files.check(1), "certificate-expired");
     files.machine.start_configured("one");
     files.wait_for_codes("certificate-expired");
-    wait::block_until("it is logged", || files.machine.log("one").contains("has expired"));
+    files.machine.wait_for_log("one", "has expired");
 
     let key = std::fs::read_to_string(files.machine.path("key.pem")).unwrap();
     files.machine.file("key.pem", "");

@@ -1,10 +1,10 @@
 //! Commands for keys.
 
-use std::fs::Permissions;
 use std::io::{BufRead as _, BufReader};
-use std::os::unix::fs::PermissionsExt as _;
 
-use crate::support::{KVS, Machine, OneNode, fetch, one_line, stderr, stdout};
+use crate::support::{
+    KVS, Machine, NO_AUTH, OneNode, closed_pipe, fetch, one_line, stderr, stdout,
+};
 
 #[test]
 fn values_come_from_the_argument_a_file_or_standard_input() {
@@ -159,18 +159,17 @@ async fn get_json(url: &str) -> serde_json::Value {
 #[test]
 fn an_unreachable_node_is_reported() {
     let machine = Machine::new();
-    let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    let url = format!("http://{closed}");
+    let url = format!("http://{}", machine.address("absent"));
     let refused = machine.kvs(["get", "a", "--server", &url]).assert().code(3);
     one_line(&refused, [&url, "Connection refused", "kvs status"]);
-    let refused = machine.kvs(["get", "a", "--server", "ftp://localhost"]).assert().code(1);
-    one_line(&refused, ["ftp://localhost"]);
+    let ftp = url.replace("http", "ftp");
+    one_line(&machine.kvs(["get", "a", "--server", &ftp]).assert().code(1), [&ftp]);
 }
 
 #[test]
 fn of_several_addresses_the_first_that_can_be_reached_is_used() {
     let node = OneNode::new();
-    let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let closed = node.machine.address("absent");
     let servers = format!("{closed}, {}", node.url);
     node.machine.run(["put", "a", "1", "--server", &servers]);
     assert_eq!(node.run(["get", "a"]), "1\n");
@@ -281,10 +280,8 @@ fn a_move_of_many_keys_is_whole_or_changes_nothing() {
 #[test]
 fn a_copy_waits_for_the_rate_limit() {
     let machine = Machine::new();
-    let config = machine.config("node1");
     let limits = "rate_limit: 2\nrate_limit_window: 1s\nlimits: {batch_items: 2}\n";
-    std::fs::write(&config, std::fs::read_to_string(&config).unwrap() + limits).unwrap();
-    let url = machine.start_configured("node1");
+    let url = machine.start_with("node1", &format!("{NO_AUTH}{limits}"));
     for key in ["a/1", "a/2", "a/3"] {
         machine.run(["put", key, "1", "--local", "node1"]);
     }
@@ -296,11 +293,9 @@ fn a_copy_waits_for_the_rate_limit() {
 fn a_closed_output_neither_ends_changes_early_nor_hides_a_failure() {
     let node = OneNode::new();
     let unread = |command: [&str; 4]| {
-        let (reader, writer) = std::io::pipe().unwrap();
-        drop(reader);
         let [name, first, second, third] = command;
         let arguments = [name, first, second, third, "--server", &node.url];
-        node.machine.spawn_into(arguments, writer.into()).wait().unwrap().code()
+        node.machine.spawn_into(arguments, closed_pipe().into()).wait().unwrap().code()
     };
     node.run(["put", "home/lamp", "1"]);
     node.run(["chmod", "cdwrcdwrcdwr", "home/lamp"]);
@@ -374,11 +369,8 @@ fn a_history_has_values_on_a_terminal_and_otherwise_on_request() {
 #[test]
 fn a_value_is_changed_in_an_editor_unless_it_was_written_meanwhile() {
     let node = OneNode::new();
-    let editor = |name: &str, script: &str| {
-        let path = node.machine.file(name, &format!("#!/bin/sh\n{script}\n"));
-        std::fs::set_permissions(&path, Permissions::from_mode(0o700)).unwrap();
-        path.to_str().unwrap().to_owned()
-    };
+    // A new file cannot be executed while a child that another test is just starting has it open for writing.
+    let editor = |name, script: &str| format!("sh {}", node.machine.file(name, script).display());
     let edit = |key: &str, editor: &str| {
         let mut edit = node.kvs(["edit", key]);
         edit.env("EDITOR", editor).env("TMPDIR", node.machine.path("home")).assert()

@@ -145,10 +145,9 @@ fn a_node_that_cannot_join_fails_with_the_reason() {
     let seed = machine.config_with_seeds("node1", &[]);
     machine.start_configured("node1");
     machine.config_with_seeds("node2", &[&seed]);
-    let config = std::fs::read_to_string(machine.path("node2.yaml")).unwrap();
     let tls = "peer_tls:\n  ca_file: a.pem\n  cert_file: a.pem\n  key_file: a.pem\n";
     machine.file("a.pem", "not a certificate");
-    machine.file("node2.yaml", &format!("{config}{tls}"));
+    machine.change_config("node2", tls);
     let ended = machine.kvs(["run", "node2"]).assert().code(1);
     one_line(&ended, ["cannot join", "a.pem"]);
 }
@@ -169,17 +168,21 @@ fn the_cluster_status_is_printed_as_text_and_json() {
     let names: Vec<_> = lines(&stdout(&members)).into_iter().map(|it| it["name"].clone()).collect();
     assert_eq!(names, ["node1", "node2"]);
 
-    let status = machine.status("node1");
-    assert_eq!((&status["members"], &status["versions_behind"]), (&2.into(), &0.into()));
+    wait::block_until("node1 lacks no version", || machine.status("node1")["versions_behind"] == 0);
+    assert_eq!(machine.status("node1")["members"], 2);
     let all = machine.run(["status"]);
     assert!(all.contains("MEMBERS  LAG"), "{all}");
 
-    let synced = machine.kvs(["cluster", "sync", "--json", "--server", &first]).assert().success();
-    let [line] = lines(&stdout(&synced)).try_into().unwrap();
-    assert_eq!((line["name"].as_str(), line["outcome"].as_str()), (Some("node2"), Some("equal")));
-    let synced = machine.kvs(["cluster", "sync", "--wait", "--server", &second]).assert().success();
-    assert_eq!(stdout(&synced), "node1: equal\n");
+    // The first comparisons of a new cluster may still find something to repair.
+    wait::block_until("node1 finds no difference", || {
+        let synced = machine.run(["cluster", "sync", "--json", "--server", &first]);
+        let [line] = lines(&synced).try_into().unwrap();
+        assert_eq!(line["name"], "node2");
+        line["outcome"] == "equal"
+    });
+    assert_eq!(machine.run(["cluster", "sync", "--wait", "--server", &second]), "node1: equal\n");
     machine.run(["stop", "node2"]);
+    machine.wait_for_peer(&first, "node2", "reachable", false);
     let synced = machine.kvs(["cluster", "sync", "--server", &first]).assert().code(1);
     assert_eq!(stdout(&synced), "node2: cannot be reached\n");
 }
@@ -210,6 +213,8 @@ fn a_member_leaves_without_data_loss_and_an_unreachable_one_is_forgotten() {
     assert_eq!((machine.get(&first, "a"), machine.get(&second, "a")), ("1".into(), "1".into()));
     let refused = machine.kvs(["put", "b", "1", "--server", &third]).assert().code(1);
     one_line(&refused, ["it has left its cluster"]);
+    // The command ends as soon as one member knows, which may be node2.
+    machine.wait_for_peer(&first, "node3", "standing", "left");
     machine.run(["stop", "node3"]);
 
     let reachable = machine.kvs(["member", "forget", "node2", "--yes", "--server", &first]);
@@ -224,10 +229,13 @@ fn a_member_leaves_without_data_loss_and_an_unreachable_one_is_forgotten() {
         peers.iter().find(|peer| peer["name"] == name).unwrap()["standing"].clone()
     };
     assert_eq!((standing("node2"), standing("node3")), ("forgotten".into(), "left".into()));
-    let members = machine.run(["member", "list", "--server", &first]);
-    let states = members.lines().skip(1).filter_map(|row| row.split_whitespace().nth(1));
-    // Former members that are down are listed as left, but only for some seconds.
-    assert_eq!(states.filter(|state| *state != "left").collect::<Vec<_>>(), ["alive"], "{members}");
+    wait::block_until("only node1 is listed as a member", || {
+        let members = machine.run(["member", "list", "--server", &first]);
+        let states = members.lines().skip(1).filter_map(|row| row.split_whitespace().nth(1));
+        // Former members that are down are listed as left, but only for some seconds.
+        let is_alone = states.filter(|state| *state != "left").eq(["alive"]);
+        if is_alone { Ok(()) } else { Err(members) }
+    });
     let unknown = machine.kvs(["member", "forget", "nobody", "--yes", "--server", &first]);
     one_line(&{ unknown }.assert().code(1), ["nobody"]);
     let alone = machine.kvs(["cluster", "leave", "--yes", "--server", &first]).assert().code(1);
@@ -241,10 +249,8 @@ fn the_secret_is_replaced_while_the_cluster_runs() {
     let first = machine.config_with_seeds("node1", &[]);
     machine.config_with_seeds("node2", &[&first]);
     for name in ["node1", "node2"] {
-        let mut config = std::fs::read_to_string(machine.path(&format!("{name}.yaml"))).unwrap();
-        config.push_str("cluster_file: cluster.kvs\n");
         // A node without seeds that is given a file founds its cluster all the same.
-        machine.file(&format!("{name}.yaml"), &config);
+        machine.change_config(name, "cluster_file: cluster.kvs\n");
     }
     let urls = ["node1", "node2"].map(|name| machine.start_configured(name));
     for url in &urls {

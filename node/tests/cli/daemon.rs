@@ -10,10 +10,8 @@ fn a_node_is_found_stopped_and_restarted_from_any_folder() {
     let config = machine.config("node1");
     let started = machine.kvs(["start", text(&config)]).current_dir("/").assert().success();
     let output = stdout(&started);
-    assert!(
-        output.contains("ready at http://127.0.0.1:") && output.contains("kvs stop node1"),
-        "{output}"
-    );
+    let ready = format!("ready at http://{}", machine.address("node1"));
+    assert!(output.contains(&ready) && output.contains("kvs stop node1"), "{output}");
 
     let listed = stdout(&machine.kvs(["status"]).current_dir("/").assert().success());
     assert!(listed.contains("node1") && listed.contains("normal"), "{listed}");
@@ -122,11 +120,10 @@ fn a_failed_start_has_the_error_and_exit_code_of_the_node() {
     one_line(&refused, ["bad did not start", "prot", "port"]);
     assert_eq!(stdout(&refused), "");
 
-    let address = machine.start("node1");
-    let port = address.rsplit(':').next().unwrap();
-    machine.file("node2.yaml", &format!("port: {port}\ndata_dir: data2\n"));
+    machine.start("node1");
+    machine.configure("node2", &format!("bind_address: {}\n", machine.ip("node1")));
     let refused = machine.kvs(["start", "node2"]).assert().code(1);
-    one_line(&refused, ["node2 did not start", port]);
+    one_line(&refused, ["node2 did not start", &machine.address("node1").to_string()]);
     assert!(machine.log("node2").contains("ERROR"));
     machine.kvs(["status", "node2"]).assert().code(3);
 }
@@ -145,16 +142,14 @@ fn start_reports_a_missing_configuration() {
 fn a_reload_applies_the_log_level_and_reports_other_changes() {
     let machine = Machine::new();
     machine.start("node1");
-    let config = machine.path("node1.yaml");
-    let text = std::fs::read_to_string(&config).unwrap();
-    std::fs::write(&config, format!("{text}log_level: debug\nrevisions: 5\n")).unwrap();
+    machine.change_config("node1", "log_level: debug\nrevisions: 5\n");
     signal(machine.pid("node1"), Signal::HUP);
     wait::block_until("the log has it", || {
         let log = machine.log("node1");
         log.contains("changed=\"log_level\"") && log.contains("revisions")
     });
-    std::fs::write(&config, "log_level: loud\n").unwrap();
-    wait::block_until("the file is seen to be wrong", || machine.log("node1").contains("loud"));
+    machine.change_config("node1", "log_level: loud\n");
+    machine.wait_for_log("node1", "loud");
     assert_eq!(machine.status("node1")["running"], true);
 }
 
@@ -167,9 +162,7 @@ fn a_reload_reopens_a_rotated_log() {
     std::fs::rename(&log, &moved).unwrap();
     machine.run(["reload", "node1"]);
     wait::block_until("there is a new log file", || log.exists());
-    wait::block_until("it is written to", || {
-        machine.log("node1").contains("reloaded the configuration")
-    });
+    machine.wait_for_log("node1", "reloaded the configuration");
     let before = std::fs::read_to_string(&moved).unwrap();
     machine.run(["stop", "node1"]);
     assert_eq!(std::fs::read_to_string(&moved).unwrap(), before);
@@ -181,8 +174,7 @@ fn a_reload_reopens_a_rotated_log() {
 fn the_first_token_is_only_printed_on_a_terminal() {
     let machine = Machine::new();
     let started = |name: &str, on_terminal: bool| {
-        let asks = format!("port: 0\ndigest_leaves: 65536\ndata_dir: data-{name}\n");
-        machine.file(&format!("{name}.yaml"), &asks);
+        machine.configure(name, "");
         let output = if on_terminal {
             machine.on_terminal(["start", name])
         } else {

@@ -24,7 +24,9 @@ fn a_running_node_is_small_right_after_it_has_joined() {
     machine.file("catalog.ndjson", &(0..10_000).map(line).collect::<Vec<_>>().join("\n"));
     machine.run(["import", "catalog.ndjson"]);
     machine.file("shop.edge", &machine.run(["edge", "invite", "shop", "--pull", "catalog"]));
-    machine.file("shop.yaml", "port: 0\ndata_dir: shop-data\n");
+    // All sizes have their defaults, and the node must keep the port that the system has chosen.
+    let settings = format!("bind_address: {}\nport: 0\ndata_dir: shop-data\n", machine.ip("shop"));
+    machine.file("shop.yaml", &settings);
     let (url, pid) = (machine.start_configured("shop"), machine.pid("shop"));
 
     machine.run(["edge", "join", "shop.edge", "shop"]);

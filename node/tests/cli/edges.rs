@@ -1,7 +1,13 @@
 //! `kvs edge`.
 
 use super::growth::start;
-use crate::support::{Machine, one_line, stderr, stdout, wait};
+use crate::support::{Machine, one_line, stderr, stdout, wait, wait_until_ready};
+
+/// Makes an edge leave its hub, and waits for the end of its restart.
+pub(super) fn leave(machine: &Machine, name: &str) {
+    machine.run(["edge", "leave", "--local", name, "--yes"]);
+    wait_until_ready(machine.address(name));
+}
 
 #[test]
 fn a_store_joins_without_losing_keys_of_its_own_and_leaves_with_all() {
@@ -25,9 +31,9 @@ fn a_store_joins_without_losing_keys_of_its_own_and_leaves_with_all() {
         machine.run(["edge", "list", "--local", "hub"]).contains(" ok ")
     });
 
-    machine.run(["edge", "leave", "--local", "shop", "--yes"]);
+    leave(&machine, "shop");
     one_line(&machine.kvs(["edge", "status", "--local", "shop"]).assert().code(1), ["no edge"]);
-    machine.wait_for(&shop, "catalog/a", "1");
+    assert_eq!(machine.get(&shop, "catalog/a"), "1");
     machine.put(&shop, "catalog/a", "3");
 
     for prefix in ["catalog", "state"] {
@@ -87,6 +93,7 @@ fn an_edge_joins_and_leaves_from_any_folder() {
         shop.file("home/config.yaml", "edge_file: other.json\n");
         let mut leave = shop.kvs(["edge", "leave", "--yes"]);
         leave.args(options).current_dir(&elsewhere).assert().success();
+        wait_until_ready(shop.address("shop"));
         one_line(&shop.kvs(["edge", "status"]).assert().code(1), ["no edge"]);
         assert_eq!(std::fs::read_to_string(&unrelated).unwrap(), "edge_file: other.json\n");
     }
@@ -143,7 +150,7 @@ fn a_device_moves_to_another_hub_and_can_leave_and_return_under_its_name() {
     let join = ["edge", "join", "new.edge", "shop", "--name", "shop-1"];
     one_line(&machine.kvs(join).assert().code(1), ["kvs edge leave", "nothing was changed"]);
     for _ in 0..2 {
-        machine.run(["edge", "leave", "--local", "shop", "--yes"]);
+        leave(&machine, "shop");
         machine.run(join);
     }
 }
@@ -184,6 +191,6 @@ fn a_device_from_an_image_can_leave_and_return() {
     machine.run(join);
     machine.start_configured("shop-1");
     until_enrolled(&machine, "shop-1");
-    machine.run(["edge", "leave", "--local", "shop-1", "--yes"]);
+    leave(&machine, "shop-1");
     machine.run(join);
 }

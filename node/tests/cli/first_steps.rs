@@ -36,22 +36,18 @@ async fn a_first_request_learns_how_to_get_a_token_and_to_list_keys() {
 #[test]
 fn the_hints_for_two_missing_files_give_a_cluster() {
     let machine = Machine::new();
-    let ports = [(); 2].map(|()| crate::support::free_port().to_string());
+    let ip = machine.ip("both");
     let urls = ["node1", "node2"].map(|name| {
         let hint = stderr(&machine.kvs(["start", name]).assert().failure());
-        let line = hint
-            .split('`')
-            .nth(1)
-            .unwrap()
-            .replace("8081", "SECOND")
-            .replace("8080", &ports[0])
-            .replace("SECOND", &ports[1]);
+        // Other programs may use the ports of the hints on 127.0.0.1.
+        let line = hint.split('`').nth(1).unwrap().replace("127.0.0.1", &ip);
         let status = std::process::Command::new("sh")
             .args(["-c", &line])
             .current_dir(machine.path(""))
             .status();
         assert!(status.unwrap().success());
-        machine.start_configured(name)
+        machine.kvs(["start", name]).env("KVS__BIND_ADDRESS", &ip).assert().success();
+        machine.status(name)["address"].clone()
     });
     assert_ne!(urls[0], urls[1]);
     machine.run(["put", "lamp", "1", "--acks", "2", "--local", "node2"]);

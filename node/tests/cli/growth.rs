@@ -1,24 +1,21 @@
 //! `kvs cluster invite` and `kvs cluster join`: one node becomes a cluster.
 
 use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::Ipv4Addr;
 use std::os::unix::net::UnixListener;
 
 use serde_json::{Value, json};
 
-use crate::support::{Machine, free_port, one_line, stderr, stdout, wait};
+use crate::support::{Machine, NO_AUTH, one_line, stderr, stdout, wait, wait_until_ready};
 
 /// Starts a node with authentication and without seeds, as the package does. Returns its URL.
 pub(crate) fn start(machine: &Machine, name: &str, settings: &str) -> String {
-    machine.config_with_seeds(name, &[]);
-    let file = format!("{name}.yaml");
-    let config = std::fs::read_to_string(machine.path(&file)).unwrap();
-    machine.file(&file, &config.replace("auth_enabled: false\n", settings));
-    machine.start_configured(name)
+    machine.start_with(name, &format!("node_id: {name}\nsync_interval: 1s\n{settings}"))
 }
 
 /// With this address, the node stays on loopback.
-fn invite(machine: &Machine, name: &str) -> String {
-    machine.run(["cluster", "invite", name, "--address", "127.0.0.1"])
+pub(super) fn invite(machine: &Machine, name: &str) -> String {
+    machine.run(["cluster", "invite", name, "--address", &machine.ip(name)])
 }
 
 fn join(machine: &Machine, invitation: &str, name: &str) -> assert_cmd::Command {
@@ -40,6 +37,7 @@ fn one_node_becomes_a_cluster_with_its_keys_users_and_tokens() {
         let second = start(&machine, "node2", "");
         let joined = stdout(&join(&machine, &invitation, "node2").assert().success());
         assert!(joined.ends_with("which has 2 members\n"), "{joined}");
+        wait_until_ready(machine.address("node2"));
         assert_eq!(
             machine.run(["get", "shop/db", "--server", &second, "--token", token.trim()]),
             "1\n"
@@ -59,13 +57,15 @@ fn nodes_that_joined_by_one_invitation_find_each_other_without_the_first() {
     let second = machine.start_configured("node2");
     machine.config_with_seeds("node3", &[]);
     join(&machine, &invitation, "node3").assert().success();
-    machine.start_configured("node3");
-    machine.wait_for_members(&second, 3);
+    let third = machine.start_configured("node3");
+    for url in [&second, &third] {
+        machine.wait_for_members(url, 3);
+    }
     for name in ["node1", "node2", "node3"] {
         machine.run(["stop", name]);
     }
     let mut starting = machine.spawn(["start", "node2"]);
-    let third = machine.start_configured("node3");
+    machine.run(["start", "node3"]);
     assert!(starting.wait().unwrap().success());
     wait::block_until("node3 serves", || machine.cluster_status(&third)["life"] == "serving");
     machine.put(&third, "a", "1");
@@ -100,6 +100,7 @@ fn a_node_with_data_of_its_own_asks_first_and_its_keys_modes_and_users_can_be_me
     one_line(&join(&machine, &invitation, "node2").assert().code(2), ["data of its own", "--yes"]);
     assert_eq!(machine.run(["get", "open", "--local", "node2"]), "2\n");
     join(&machine, &invitation, "node2").arg("--yes").assert().success();
+    wait_until_ready(machine.address("node2"));
 
     let merged = machine.run(["cluster", "kept", "--merge", "--local", "node2"]);
     assert_eq!(merged, "4 added, 0 replaced, 0 deleted, 0 kept, 0 unchanged\n");
@@ -107,7 +108,8 @@ fn a_node_with_data_of_its_own_asks_first_and_its_keys_modes_and_users_can_be_me
     let read = |key| {
         machine.kvs(["get", key, "--server", &first, "--token", token.trim()]).output().unwrap()
     };
-    wait::block_until("node1 has the keys", || read("open").status.success());
+    machine.run(["cluster", "sync", "--wait", "--local", "node2"]);
+    wait::block_until("node1 accepts the token", || read("open").status.success());
     assert!(!read("hr/salary").status.success());
     assert!(machine.run(["stat", "open", "--json", "--local", "node1"]).contains("\"expires\":"));
 }
@@ -168,19 +170,21 @@ fn a_node_without_room_for_its_store_joins_once_its_data_is_given_up() {
 #[test]
 fn an_invitation_has_the_advertised_name_and_port() {
     let machine = Machine::new();
-    start(&machine, "node1", "advertise_address: localhost:19080\n");
+    // The node takes this for a name, and the system resolves it to the address that has this number.
+    let name = format!("{:#x}", machine.ip("node1").parse::<Ipv4Addr>().unwrap().to_bits());
+    start(&machine, "node1", &format!("advertise_address: {name}:19080\n"));
     let invitation = machine.run(["cluster", "invite", "node1"]);
-    assert!(invitation.contains("peer://localhost:19080"), "it has another seed");
+    assert!(invitation.contains(&format!("peer://{name}:19080")), "it has another seed");
 }
 
 #[test]
 fn each_machine_of_a_new_site_joins_with_one_command() {
     let machine = Machine::new();
-    let first =
-        start(&machine, "fra1", &format!("auth_enabled: false\nlink_port: {}\n", free_port()));
+    let first = start(&machine, "fra1", NO_AUTH);
     machine.put(&first, "a", "1");
+    let ip = machine.ip("fra1");
     let invite_site =
-        |name| machine.kvs(["cluster", "invite", "fra1", "--address", "127.0.0.1", "--site", name]);
+        |name| machine.kvs(["cluster", "invite", "fra1", "--address", &ip, "--site", name]);
     one_line(&invite_site("iad").assert().code(1), ["--own-site"]);
     let invitation = stdout(&invite_site("iad").args(["--own-site", "fra"]).assert().success());
     one_line(&invite_site("fra").assert().code(1), ["the site of this node"]);
@@ -189,13 +193,17 @@ fn each_machine_of_a_new_site_joins_with_one_command() {
     let join_site = |invitation: &str, name: &str, options: &[&str]| {
         join(&machine, invitation, name).args(["--link-port", "0"]).args(options).assert()
     };
-    let urls = ["iad1", "iad2", "iad3"].map(|name| start(&machine, name, "auth_enabled: false\n"));
-    let nowhere = format!("127.0.0.1:{}", free_port());
+    let urls = ["iad1", "iad2", "iad3"].map(|name| start(&machine, name, NO_AUTH));
+    let nowhere = machine.address("nowhere").to_string();
     one_line(&join_site(&invitation, "iad1", &["--links", &nowhere]).code(1), ["cannot reach"]);
     join_site(&invitation, "iad1", &[]).success();
     let local = invite(&machine, "iad1");
     one_line(&join_site(&local, "iad2", &["--site", "ams"]).code(1), ["for a new site"]);
     join_site(&local, "iad2", &[]).success();
+    // The third machine learns of the others from the first site.
+    for name in ["iad1", "iad2"] {
+        machine.wait_for_peer(&first, name, "standing", "joined");
+    }
     assert!(stderr(&join_site(&invitation, "iad3", &[]).code(1)).contains("--seed-nodes"));
     let seed = urls[0].trim_start_matches("http://");
     let joined = stdout(&join_site(&invitation, "iad3", &["--seed-nodes", seed]).success());
@@ -213,7 +221,7 @@ fn each_machine_of_a_new_site_joins_with_one_command() {
 #[test]
 fn an_invitation_is_of_the_only_running_node_and_creates_no_other() {
     let machine = Machine::new();
-    let invite = || machine.kvs(["cluster", "invite", "--address", "127.0.0.1"]).assert();
+    let invite = || machine.kvs(["cluster", "invite", "--address", &machine.ip("one")]).assert();
     let refused = invite().code(1);
     assert!(!machine.path("config.yaml").exists());
     one_line(&refused, ["name its configuration file"]);
@@ -297,9 +305,7 @@ fn one_command_removes_a_working_node_and_a_lost_one() {
     one_line(&remove("node3", "node1").code(1), ["node3 is reachable"]);
     assert!(stdout(&remove("node3", "node3").success()).contains("node3 has left"));
     // The command ends as soon as one member knows, which may be node2.
-    wait::block_until("node1 knows that node3 has left", || {
-        machine.cluster_status(&first)["peers"].to_string().contains(r#""standing":"left""#)
-    });
+    machine.wait_for_peer(&first, "node3", "standing", "left");
     machine.run(["stop", "node2"]);
     wait::block_until("node2 is removed", || {
         remove("node2", "node1").get_output().status.success()

@@ -17,14 +17,12 @@ struct Shared {
 impl Shared {
     fn new() -> Self {
         let machine = Machine::new();
-        machine.file("node1.yaml", "port: 0\ndigest_leaves: 65536\ndata_dir: data\n");
-        machine.run(["start", "node1"]);
+        let url = machine.start_with("node1", "");
         for (key, mode) in [("home/open", "cdwrcdwrcdwr"), ("home/secret", PRIVATE)] {
             machine.run(["chmod", mode, key]);
         }
         machine.run(["put", "home/open/a", "1"]);
         machine.run(["put", "home/secret/b", "1"]);
-        let url = machine.status("node1")["address"].as_str().unwrap().to_owned();
         Self { machine, url }
     }
 

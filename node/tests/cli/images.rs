@@ -8,7 +8,7 @@ use std::process::Command;
 use kvs_node::storage::store::{RocksOptions, RocksStore};
 use kvs_node::storage::{digest, local};
 
-use crate::support::{Machine, free_port, one_line, stderr, wait};
+use crate::support::{Machine, one_line, stderr, wait};
 
 const RENEWED: &str = "is now a store of its own";
 
@@ -40,9 +40,7 @@ impl Fleet {
     }
 
     fn configure(&self, name: &str, more: &str) {
-        let (port, common) = (free_port(), self.settings);
-        let text = format!("port: {port}\ndata_dir: {name}\ndigest_leaves: 65536\n{common}{more}");
-        self.machine.file(&format!("{name}.yaml"), &text);
+        self.machine.configure(name, &format!("data_dir: {name}\n{}{more}", self.settings));
     }
 
     fn copy(&self, name: &str, settings: &str) {
@@ -62,10 +60,15 @@ impl Fleet {
     }
 
     fn accepts(&self, name: &str, token: &str) -> bool {
-        let status = self.machine.status(name);
-        let mut get =
-            self.machine.kvs(["get", "own", "--server", status["address"].as_str().unwrap()]);
-        get.env("KVS_TOKEN", token).output().unwrap().status.success()
+        let address = self.machine.address(name).to_string();
+        let mut get = self.machine.kvs(["get", "own", "--server", &address, "--token", token]);
+        // After the restart of a join, a node needs a moment before it can check tokens.
+        wait::block_until("the node decides about the token", || {
+            let answer = get.assert();
+            let is_accepted = answer.get_output().status.success();
+            let error = stderr(&answer);
+            if is_accepted || error.contains("401 ") { Ok(is_accepted) } else { Err(error) }
+        })
     }
 
     /// The node id and the digest key of a stopped node, whose index must fit that key.
@@ -165,7 +168,7 @@ fn clusters_provided_files_and_stores_that_were_only_moved_keep_their_secrets() 
     for name in ["pod", "member", "moved"] {
         fleet.machine.run(["start", name]);
         if name == "member" {
-            fleet.machine.run(["cluster", "invite", "member.yaml", "--address", "127.0.0.1"]);
+            super::growth::invite(&fleet.machine, name);
         }
         assert_eq!(fleet.join(name).contains("keeps its secrets"), name != "moved");
         assert!(fleet.accepts(name, &fleet.root_token("image")), "{name}");
@@ -242,6 +245,9 @@ fn a_copy_with_edges_of_its_own_joins_only_once_these_are_removed() {
     machine.run(["start", "region"]);
     let lower = machine.start("lower");
     join_lower();
+    wait::block_until("the edge has reported", || {
+        machine.run(["edge", "list", "--local", "region"]).contains(" ok ")
+    });
     for next in ["stop", "start"] {
         let refused = machine.kvs(["edge", "join", "shops.edge", "region.yaml"]).assert().code(1);
         one_line(&refused, ["kvs user delete"]);
@@ -249,7 +255,7 @@ fn a_copy_with_edges_of_its_own_joins_only_once_these_are_removed() {
     }
     machine.run(["user", "delete", "lower", "--yes", "--local", "region"]);
     assert!(fleet.join("region").contains(RENEWED));
-    machine.run(["edge", "leave", "--yes", "--local", "lower"]);
+    super::edges::leave(machine, "lower");
     machine.run(["rm", "own", "--local", "lower"]);
     join_lower();
     machine.run(["put", "own", "3", "--local", "region"]);

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::support::{Foreground, Machine, one_line, signal, stderr, stdout, wait};
 
-const SETTINGS: &str = "digest_leaves: 65536\nlog_format: json\n";
+const SETTINGS: &str = "log_format: json\n";
 
 fn entries(text: &str) -> Vec<Value> {
     let parse = |line| {
@@ -65,18 +65,21 @@ fn the_reason_why_a_node_cannot_start_is_json_even_if_its_settings_are_invalid()
 #[test]
 fn a_start_in_the_background_shows_text_and_logs_json() {
     let machine = Machine::new();
-    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
-    machine.file("node.yaml", &format!("{SETTINGS}port: {}", taken.local_addr().unwrap().port()));
+    machine.configure("node", SETTINGS);
+    let _taken = TcpListener::bind(machine.address("node")).unwrap();
     let failed = machine.kvs(["start", "node"]).assert().code(1);
     let [reason] = failures(&machine.log("node")).try_into().unwrap();
     one_line(&failed, [&format!("node did not start: {reason}")]);
 
-    machine.file("node.yaml", &format!("{SETTINGS}port: 0"));
+    machine.change_config("node", "port: 0");
     assert!(machine.run(["start", "node"]).contains("\nTry it:\n"));
     // Without its registry, the node fails at the end of its stop.
     let pid = machine.pid("node");
-    fs::rename(machine.path("home/.kvs/pids"), machine.path("pids")).unwrap();
-    machine.file("home/.kvs/pids", "");
+    let registry = machine.path("home/.kvs/pids");
+    // The node may restore the folder between the two steps.
+    wait::block_until("a file has replaced the registry", || {
+        fs::remove_dir_all(&registry).and_then(|()| fs::write(&registry, ""))
+    });
     signal(pid, Signal::TERM);
     wait::block_until("the failure is logged", || {
         let log = machine.log("node");

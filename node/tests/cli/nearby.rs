@@ -6,22 +6,11 @@ use std::os::unix::fs::DirBuilderExt as _;
 use assert_cmd::Command;
 use rustix::process::Signal;
 
-use crate::support::{Foreground, KVS, Machine, one_line, signal, stderr, stdout, wait};
-
-/// Writes a configuration with authentication enabled.
-fn config(machine: &Machine, name: &str) {
-    let text = format!("port: 0\ndigest_leaves: 65536\ndata_dir: data-{name}\n");
-    machine.file(&format!("{name}.yaml"), &text);
-}
-
-fn start(machine: &Machine, name: &str) {
-    config(machine, name);
-    machine.run(["start", name]);
-}
+use crate::support::{Foreground, KVS, Machine, one_line, signal, stderr, stdout};
 
 /// A node in the foreground, with its greeting.
 fn foreground(machine: &Machine, name: &str) -> (Foreground, String) {
-    config(machine, name);
+    machine.configure(name, "");
     let mut node = Foreground::new(machine.spawn(["run", name]));
     let greeting = node.lines_until("Ctrl-C").join("\n");
     (node, greeting)
@@ -30,7 +19,7 @@ fn foreground(machine: &Machine, name: &str) -> (Foreground, String) {
 #[test]
 fn commands_find_the_only_node_and_its_owner_needs_no_token() {
     let machine = Machine::new();
-    start(&machine, "node1");
+    machine.start_with("node1", "");
     machine.kvs(["put", "a", "1"]).current_dir("/").assert().success();
     assert_eq!(stdout(&machine.kvs(["get", "a"]).current_dir("/").assert().success()), "1\n");
     let token = machine.run(["token", "create", "--root"]);
@@ -48,7 +37,7 @@ fn commands_find_the_only_node_and_its_owner_needs_no_token() {
 #[test]
 fn first_mistakes_get_a_hint_or_a_question() {
     let machine = Machine::new();
-    start(&machine, "node1");
+    machine.start_with("node1", "");
     machine.run(["put", "home/lamp", "1"]);
     one_line(&machine.kvs(["get", "home"]).assert().code(1), ["kvs ls home"]);
     one_line(&machine.kvs(["rm", "home"]).assert().code(1), ["kvs delete -r home"]);
@@ -61,7 +50,7 @@ fn first_mistakes_get_a_hint_or_a_question() {
 #[test]
 fn a_backup_is_verified_by_the_name_in_its_list() {
     let machine = Machine::new();
-    start(&machine, "node1");
+    machine.start_with("node1", "");
     machine.run(["backup", "create"]);
     let list = machine.run(["backup", "list"]);
     let name = list.split_whitespace().find(|word| word.starts_with("kvs-")).unwrap();
@@ -97,9 +86,10 @@ fn the_commands_that_a_node_in_the_foreground_prints_work_in_another_terminal() 
         assert!(answer.contains(wanted), "{command}: {answer}");
     }
     let status = machine.run(["status"]);
-    assert!(status.contains("In the foreground: http://127.0.0.1:"), "{status}");
+    let url = format!("http://{}", machine.address("node1"));
+    assert!(status.contains(&format!("In the foreground: {url}")), "{status}");
     let stop = machine.kvs(["stop", "node1"]).assert().code(3);
-    one_line(&stop, ["in the foreground at http://127.0.0.1:", "Ctrl-C"]);
+    one_line(&stop, [&format!("in the foreground at {url}"), "Ctrl-C"]);
     node.stop(Signal::TERM);
     let entries = std::fs::read_dir(machine.path("home/.kvs/foreground")).unwrap();
     assert_eq!(entries.count(), 0, "a node that has ended is not found");
@@ -108,14 +98,14 @@ fn the_commands_that_a_node_in_the_foreground_prints_work_in_another_terminal() 
 #[test]
 fn with_several_nodes_a_command_requires_a_choice() {
     let machine = Machine::new();
-    start(&machine, "node1");
+    let url = machine.start_with("node1", "");
     let (mut node, greeting) = foreground(&machine, "node2");
     let file = machine.path("node2.yaml");
     let file = file.to_str().unwrap();
     assert!(greeting.contains(&format!("tree --local {file}")), "{}", greeting);
     assert!(machine.run(["status"]).contains(&format!("({file})")));
     let refused = machine.kvs(["put", "a", "1"]).assert().code(1);
-    one_line(&refused, ["--local node1 (http://127.0.0.1:", &format!("--local {file} (http")]);
+    one_line(&refused, [&format!("--local node1 ({url})"), &format!("--local {file} (http")]);
     machine.kvs(["put", "a", "2", "--local", file]).current_dir("/").assert().success();
     machine.run(["put", "a", "1", "--local", "node1"]);
     let read = machine.kvs(["get", "a", "--local", file]).assert().success();
@@ -128,7 +118,7 @@ fn with_several_nodes_a_command_requires_a_choice() {
     assert!(left.exists());
     foreground(&machine, "node3").0.stop(Signal::TERM);
     assert!(!left.exists());
-    start(&machine, "config");
+    machine.start_with("config", "");
     machine.run(["put", "a", "3"]);
     assert_eq!(machine.run(["get", "a", "--local", "config"]), "3\n");
 }
@@ -136,7 +126,7 @@ fn with_several_nodes_a_command_requires_a_choice() {
 #[test]
 fn a_command_uses_the_url_if_the_admin_socket_is_missing() {
     let machine = Machine::new();
-    start(&machine, "node1");
+    machine.start_with("node1", "");
     std::fs::remove_file(machine.path("data-node1/admin.sock")).unwrap();
     one_line(&machine.kvs(["get", "a"]).assert().code(1), ["401", "Authorization: Bearer"]);
     let token = std::fs::read_to_string(machine.path("data-node1/root-token")).unwrap();
@@ -146,9 +136,8 @@ fn a_command_uses_the_url_if_the_admin_socket_is_missing() {
 #[test]
 fn an_unregistered_node_is_found_by_the_configuration_in_the_current_directory() {
     let machine = Machine::new();
-    machine.file("config.yaml", "port: 0\ndigest_leaves: 65536\ndata_dir: data\n");
+    machine.configure("config", "");
     let mut child = machine.spawn_without_home(["run"]);
-    wait::block_until("the node's socket is there", || machine.path("data/admin.sock").exists());
     let mut ready = String::new();
     let mut out = BufReader::new(child.stdout.take().unwrap());
     while !ready.contains("is ready at") {
@@ -165,7 +154,7 @@ fn an_unregistered_node_is_found_by_the_configuration_in_the_current_directory()
 #[test]
 fn plain_http_needs_no_ca_certificates() {
     let machine = Machine::new();
-    start(&machine, "node1");
+    machine.start_with("node1", "");
     let token = std::fs::read_to_string(machine.path("data-node1/root-token")).unwrap();
     for arguments in [&["put", "a", "1"][..], &["get", "a", "--token", token.trim()]] {
         let mut command = machine.kvs([]);

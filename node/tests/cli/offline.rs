@@ -4,12 +4,12 @@ use kvs_core::{Key, Superseded};
 use kvs_node::storage::planted_conflict;
 use serde_json::Value;
 
-use crate::support::{Machine, one_line, stdout, text};
+use crate::support::{Machine, NO_AUTH, one_line, stdout, text, wait};
 
 #[test]
 fn settings_are_listed_with_their_origin() {
     let machine = Machine::new();
-    machine.config("node1");
+    machine.file("node1.yaml", "port: 0\n");
     let show = ["config", "node1", "--revisions", "7"];
     let listed = stdout(&machine.kvs(show).env("KVS__LOG_LEVEL", "warn").assert().success());
     for (setting, origin) in [
@@ -147,8 +147,11 @@ fn nodes_resolve_a_conflict_to_the_value_of_the_oldest_node() {
             machine.wait_for(url, "a", r#"{"directory":1}"#);
         }
         let sync = ["cluster", "sync", "--wait", "--server", &urls[0]];
-        let equal = machine.run(sync);
-        assert_eq!(equal.matches(": equal").count(), names.len() - 1, "{equal}");
+        // The history may still differ after the values have become equal.
+        wait::block_until("no comparison finds a difference", || {
+            let synced = machine.run(sync);
+            if synced.matches(": equal").count() == names.len() - 1 { Ok(()) } else { Err(synced) }
+        });
     }
 }
 
@@ -165,23 +168,15 @@ fn a_conflict_needs_directories_of_one_cluster() {
 #[test]
 fn a_conflict_keeps_the_history_of_a_key() {
     let machine = Machine::new();
-    machine.file(
-        "node1.yaml",
-        "port: 0\ndigest_leaves: 65536\ndata_dir: one\nrevisions: 6\n\
-                 serve_while_syncing: true\nauth_enabled: false\n",
-    );
-    let start = || {
-        machine.run(["start", "node1"]);
-        machine.status("node1")["address"].as_str().unwrap().to_owned()
-    };
-    let url = start();
+    let settings = format!("{NO_AUTH}data_dir: one\nrevisions: 6\nserve_while_syncing: true\n");
+    let url = machine.start_with("node1", &settings);
     for value in ["1", "2", "3", "4", "5", "6"] {
         machine.run(["put", "a", value, "--server", &url]);
     }
     machine.run(["stop", "node1"]);
     machine.run(["conflict", "one", "two", "--key", "a"]);
-    let history = ["history", "a", "--json", "--server", &start()];
-    let versions = machine.run(history);
+    machine.run(["start", "node1"]);
+    let versions = machine.run(["history", "a", "--json", "--server", &url]);
     // Six older ones, one more than the default keeps, beside the one that was made.
     assert_eq!(versions.lines().count(), 7, "{versions}");
 }

@@ -88,7 +88,8 @@ fn a_program_restarts_once_for_several_changes_and_keeps_its_variables_without_k
     };
     put("0");
     let show = "echo $A$B$C$D$E$F$G$H$I$J; exec tail -f /dev/null";
-    let arguments = ["env", "app", "--server", &node.url, "--", "sh", "-c", show];
+    // The default is shorter than a pause of a busy machine between two of these changes.
+    let arguments = ["env", "app", "--debounce=1s", "--server", &node.url, "--", "sh", "-c", show];
     let mut run = Following::new(&node.machine, arguments);
     assert_eq!(run.line(), "0000000000");
     put("1");
@@ -182,9 +183,10 @@ fn changes_come_from_whichever_node_can_be_reached() {
 fn a_program_waits_for_the_node_and_runs_on_without_it() {
     let machine = Machine::new();
     let address = machine.config_with_seeds("node1", &[]);
-    let late = ["env", "app", "--server", &address, "--timeout", "1ms", "--", "true"];
+    // The exit code names the node only if an attempt to connect has failed within this time.
+    let late = ["env", "app", "--server", &address, "--timeout", "2s", "--", "true"];
     let refused = machine.kvs(late).assert().code(3);
-    assert!(stderr(&refused).contains("gave up after 1ms"), "{}", stderr(&refused));
+    assert!(stderr(&refused).contains("gave up after 2s"), "{}", stderr(&refused));
     let mut run =
         Following::new(&machine, ["env", "app", "--server", &address, "--", "sh", "-c", SHOW]);
     run.wait_for_message("waiting for the node");
@@ -203,8 +205,7 @@ fn a_program_waits_for_the_node_and_runs_on_without_it() {
 #[test]
 fn a_new_token_is_read_from_its_file_once_the_old_one_is_refused() {
     let machine = Machine::new();
-    machine.file("node1.yaml", "port: 0\ndigest_leaves: 65536\ndata_dir: data-node1\n");
-    let url = machine.start_configured("node1");
+    let url = machine.start_with("node1", "");
     machine.run(["put", "app/value", "1"]);
     machine.run(["user", "create", "app", "--scope", "read"]);
     let renew = || machine.file("token", &machine.run(["token", "create", "--user", "app"]));
@@ -240,8 +241,7 @@ fn a_new_cause_of_an_outage_is_reported_too() {
     assert_eq!(run.line(), "1");
     machine.run(["stop", "node1"]);
     run.wait_for_message("keeping the last values");
-    let open = std::fs::read_to_string(machine.path("node1.yaml")).unwrap();
-    machine.file("node1.yaml", &open.replace("auth_enabled: false", "auth_enabled: true"));
+    machine.change_config("node1", "auth_enabled: true\n");
     machine.run(["start", "node1"]);
     run.wait_for_message("Credentials required");
 }

@@ -75,12 +75,7 @@ impl Owner {
     }
 
     fn start(&self) {
-        let config = format!(
-            "port: 0\ndigest_leaves: 65536\nclustering_enabled: false\ndata_dir: data-{}\n",
-            self.name
-        );
-        self.machine.file(&format!("{}.yaml", self.name), &config);
-        self.machine.run(["start", self.name]);
+        self.machine.start_with(self.name, "clustering_enabled: false\n");
     }
 
     fn ask(&self, command: &str) -> String {
@@ -162,7 +157,7 @@ fn a_standalone_store_of_release_0_1_says_what_needs_an_upgrade_and_has_it_after
 }
 
 #[test]
-fn a_store_of_release_0_2_or_later_needs_no_upgrade() {
+fn a_store_of_any_release_after_0_1_needs_no_upgrade() {
     for release in releases_since(2) {
         let owner = Owner::of(&release, "clean");
         assert!(owner.ask("cluster upgrade").contains("already has the newest format"));

@@ -5,7 +5,9 @@ use std::net::{TcpListener, UdpSocket};
 use std::process::Command;
 use std::thread;
 
-use crate::support::{Foreground, Machine, free_port, namespace, one_line, stderr, stdout};
+use crate::support::{
+    Foreground, LOCALHOST, Machine, NO_AUTH, namespace, one_line, stderr, stdout,
+};
 
 /// Sets this proxy and these exceptions, whatever those of the machine are.
 fn variables(proxy: &str, exceptions: &str) -> [(&'static str, String); 2] {
@@ -17,7 +19,7 @@ fn a_proxy_that_fails_or_refuses_is_named_without_its_password() {
     let machine = Machine::new();
     let refusing = TcpListener::bind("127.0.0.1:0").unwrap();
     let proxies =
-        [format!("127.0.0.1:{}", free_port()), refusing.local_addr().unwrap().to_string()];
+        [machine.address("absent"), refusing.local_addr().unwrap()].map(|at| at.to_string());
     let proxy = thread::spawn(move || {
         let (mut connection, _) = refusing.accept().unwrap();
         let lines = BufReader::new(&connection).lines().map(Result::unwrap);
@@ -38,11 +40,11 @@ fn a_proxy_that_fails_or_refuses_is_named_without_its_password() {
 #[test]
 fn loopback_and_the_exceptions_are_reached_without_the_proxy() {
     let machine = Machine::new();
-    let url = machine.start("node");
+    let url = machine.start_with("node", &format!("{LOCALHOST}{NO_AUTH}"));
     let port = url.rsplit(':').next().unwrap();
     // This address leads to 127.0.0.1, but is no loopback address.
     let other = format!("0.0.0.0:{port}");
-    let proxy = format!("127.0.0.1:{}", free_port());
+    let proxy = machine.address("absent").to_string();
     for (servers, exceptions, code) in [
         (format!("db.test,{url}"), "", 0),
         (other.clone(), "fd00::/8, 0.0.0.0/8", 0),
@@ -72,16 +74,17 @@ fn commands_and_edges_outlast_a_slow_name_server() {
             mount.arg("--bind").arg(machine.file(name, text)).arg(format!("/etc/{name}"));
             assert!(mount.status().unwrap().success());
         }
-        machine.file("hub.yaml", "port: 8080\ndigest_leaves: 65536\n");
-        machine.start_configured("hub");
+        machine.start_with("hub", "bind_address: 127.0.0.1\n");
         let shop = machine.start("shop");
         machine.run(["put", "app/a", "1", "--local", "hub"]);
         let mut invite = machine.kvs(["edge", "invite", "shop", "--pull", "app", "--local", "hub"]);
         let invited = invite.args(["--hub", "http://db.test:8080"]).assert().success();
         machine.file("shop.edge", &stdout(&invited));
 
-        let token = "--token-file=data/root-token";
-        let mut watch = Foreground::new(machine.spawn(["watch", "--server=db.test", token]));
+        let token = "--token-file=data-hub/root-token";
+        // The watch may connect only after the last write.
+        let watch = machine.spawn(["watch", "--after=start", "--server=db.test", token]);
+        let mut watch = Foreground::new(watch);
         let commands = [
             machine.spawn(["get", "app/a", "--server=db.test", token]),
             machine.spawn(["get", "app/a", "--server=down.test:1,db.test", token]),

@@ -5,7 +5,9 @@ use std::process::Stdio;
 use kvs_node::storage::store::{Batch, Column, Flush, RocksOptions, RocksStore, Store as _, rows};
 use rustix::process::Signal;
 
-use crate::support::{Foreground, Machine, one_line, stdout, text};
+use crate::support::{
+    Foreground, LOCALHOST, Machine, NO_AUTH, closed_pipe, one_line, stdout, text,
+};
 
 fn url(line: &str) -> String {
     line.rsplit(' ').next().unwrap().to_owned()
@@ -14,7 +16,7 @@ fn url(line: &str) -> String {
 #[test]
 fn a_ready_node_prints_its_actual_port_and_both_signals_stop_it_cleanly() {
     let machine = Machine::new();
-    machine.config("node1");
+    machine.configure("node1", &format!("{LOCALHOST}{NO_AUTH}"));
     for by in [Signal::INT, Signal::TERM] {
         let mut node = Foreground::new(machine.spawn(["node1.yaml"]));
         let url = url(&node.line_with("is ready at"));
@@ -30,7 +32,7 @@ fn a_ready_node_prints_its_actual_port_and_both_signals_stop_it_cleanly() {
 #[ignore = "needs curl"]
 fn the_curl_lines_that_a_node_prints_work() {
     let machine = Machine::new();
-    machine.config("node1");
+    machine.configure("node1", &format!("{LOCALHOST}{NO_AUTH}"));
     let mut node = Foreground::new(machine.spawn(["run", "node1"]));
     for wanted in ["uuid", r#""data":["red","blue"]"#, r#""items""#] {
         let line = node.line_with("  curl ");
@@ -46,7 +48,7 @@ fn the_curl_lines_that_a_node_prints_work() {
 #[ignore = "needs curl"]
 fn the_curl_lines_of_a_node_with_authentication_read_the_first_token_from_its_file() {
     let machine = Machine::new();
-    machine.file("node1.yaml", "port: 0\ndigest_leaves: 65536\ndata_dir: data-node1\n");
+    machine.configure("node1", LOCALHOST);
     let mut node = Foreground::new(machine.spawn(["run", "node1"]));
     let token = || std::fs::read_to_string(machine.path("data-node1/root-token")).unwrap();
     for wanted in ["uuid", r#""data":["red","blue"]"#, r#""items""#] {
@@ -99,7 +101,6 @@ fn data_survives_a_restart() {
     let url = machine.start("node1");
     machine.run(["put", "a/b", "[1, 2]", "--server", &url]);
     machine.run(["restart", "node1"]);
-    let url = machine.status("node1")["address"].as_str().unwrap().to_owned();
     let read = machine.kvs(["get", "a/b"]).env("KVS_SERVER", url).assert().success();
     assert_eq!(stdout(&read), "[1, 2]\n");
 }
@@ -108,10 +109,10 @@ fn data_survives_a_restart() {
 fn a_node_that_cannot_print_its_address_stops_cleanly_and_fails() {
     let machine = Machine::new();
     machine.config("node1");
-    let (unread, closed) = std::io::pipe().unwrap();
-    drop(unread);
     let full = std::fs::OpenOptions::new().write(true).open("/dev/full").unwrap();
-    for (stdout, why) in [(closed.into(), "Broken pipe"), (Stdio::from(full), "No space left")] {
+    for (stdout, why) in
+        [(closed_pipe().into(), "Broken pipe"), (Stdio::from(full), "No space left")]
+    {
         let run = machine.spawn_into(["run", "node1"], stdout);
         let ended = run.wait_with_output().unwrap();
         let error = String::from_utf8(ended.stderr).unwrap();
@@ -136,20 +137,18 @@ fn a_fenced_node_opens_no_data_until_its_name_is_removed() {
     node.line_with("this node is fenced: it starts once its name is removed from `fenced`");
     assert!(!machine.path("data-node1").exists(), "it opened its store");
     // An invalid file is reported, and the node stays fenced.
-    std::fs::write(&live, "fenced: []\nrevisions: 5\n").unwrap();
+    machine.file("live.yaml", "fenced: []\nrevisions: 5\n");
     node.line_with("live.yaml:2: revisions: this needs a restart");
     // The same for a missing file, which may be a mistake.
     std::fs::remove_file(&live).unwrap();
     assert!(node.line_with("configuration file is missing").contains("live.yaml"));
-    let (config, text) = (machine.path("node1.yaml"), "# No setting.\n");
-    let own = std::fs::read_to_string(&config).unwrap();
-    std::fs::write(&config, own + text).unwrap();
+    machine.change_config("node1", "# No setting.\n");
     node.line_with("configuration file is missing");
-    std::fs::write(&live, "fenced: [other]\n").unwrap();
+    machine.file("live.yaml", "fenced: [other]\n");
     node.line_with("no longer fenced");
     node.line_with("is ready at");
     // A running node reports the setting and continues.
-    std::fs::write(&live, "fenced: [db-1]\nlog_level: debug\n").unwrap();
+    machine.file("live.yaml", "fenced: [db-1]\nlog_level: debug\n");
     assert!(node.line_with("reloaded the configuration").contains("changed=\"log_level\""));
     node.line_with("change only after a restart");
     assert_eq!(node.stop(Signal::TERM), Some(0));
@@ -163,8 +162,7 @@ fn a_fenced_node_stops_on_signals_and_does_not_start_in_the_background() {
     let mut node = Foreground::new(machine.spawn(run));
     node.line_with("this node is fenced");
     assert_eq!(node.stop(Signal::TERM), Some(0));
-    let mine = "port: 0\nnode_id: db-1\nfenced: [db-1]\n";
-    machine.file("held.yaml", mine);
+    machine.configure("held", "node_id: db-1\nfenced: [db-1]\n");
     let refused = machine.kvs(["start", "held"]).assert().failure();
     one_line(&refused, ["is fenced", "`fenced`"]);
 }
@@ -174,18 +172,19 @@ fn a_second_node_on_a_data_directory_is_refused_with_the_pid_of_the_first() {
     let machine = Machine::new();
     machine.start("node1");
     let data = machine.path("data-node1");
-    let second = machine.kvs(["run", "node1", "--data-dir", text(&data)]).assert().code(1);
+    machine.config("node2");
+    let second = machine.kvs(["run", "node2", "--data-dir", text(&data)]).assert().code(1);
     one_line(&second, [text(&data), &format!("process {}", machine.pid("node1"))]);
 }
 
 #[test]
 fn a_port_in_use_is_reported() {
     let machine = Machine::new();
-    let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let port = taken.local_addr().unwrap().port().to_string();
+    let taken = std::net::TcpListener::bind((machine.ip("node1"), 0)).unwrap();
+    let address = taken.local_addr().unwrap();
     machine.config("node1");
-    let refused = machine.kvs(["run", "node1.yaml", "--port", &port]).assert().code(1);
-    one_line(&refused, ["cannot listen", &format!("127.0.0.1:{port}")]);
+    let mut run = machine.kvs(["run", "node1.yaml", "--port", &address.port().to_string()]);
+    one_line(&run.assert().code(1), ["cannot listen", &address.to_string()]);
     assert!(!machine.path("data-node1").exists(), "nothing was touched");
 }
 
@@ -210,8 +209,7 @@ fn an_unreadable_configuration_is_reported() {
 #[test]
 fn a_tilde_is_the_home_directory_and_variables_are_refused() {
     let machine = Machine::new();
-    machine.file("node1.yaml", "port: 0\ndigest_leaves: 65536\ndata_dir: ~/data\n");
-    machine.run(["start", "node1"]);
+    machine.start_with("node1", "data_dir: ~/data\n");
     assert!(machine.path("home/data").is_dir() && !machine.path("~").exists());
     machine.file("node2.yaml", "port: 0\ndata_dir: $HOME/data\n");
     let commands: [&[&str]; 2] = [&["config", "check", "node2.yaml"], &["run", "node2.yaml"]];

@@ -7,7 +7,7 @@ use rcgen::{CertificateParams, KeyPair};
 
 use super::accounts::pem;
 use super::programs::{Following, SHOW};
-use crate::support::{Machine, free_port, namespace, one_line, stdout};
+use crate::support::{Machine, namespace, one_line, stdout};
 
 const FOLDER: &str = "KVS_SECRET_DIR";
 
@@ -15,15 +15,13 @@ const FOLDER: &str = "KVS_SECRET_DIR";
 struct Setup {
     server: Machine,
     pod: Machine,
-    port: u16,
     token: String,
 }
 
 impl Setup {
     fn new() -> Self {
-        let (server, pod, port) = (Machine::new(), Machine::new(), free_port());
-        let mut setup = Self { server, pod, port, token: String::new() };
-        setup.start("");
+        let mut setup = Self { server: Machine::new(), pod: Machine::new(), token: String::new() };
+        setup.server.start_with("node1", "");
         setup.server.run(["put", "app/value", "1"]);
         setup.server.run(["user", "create", "app", "--scope", "read"]);
         setup.token = setup.server.run(["token", "create", "--user", "app"]);
@@ -33,27 +31,20 @@ impl Setup {
     }
 
     fn url(&self, scheme: &str) -> String {
-        format!("{scheme}://127.0.0.1:{}", self.port)
-    }
-
-    fn start(&self, settings: &str) {
-        let config =
-            format!("port: {}\ndigest_leaves: 65536\ndata_dir: data\n{settings}", self.port);
-        self.server.file("node1.yaml", &config);
-        self.server.run(["start", "node1"]);
+        format!("{scheme}://{}", self.server.address("node1"))
     }
 
     /// Restarts the node with a certificate of a new authority, after the Secret has got that. Returns the authority.
     fn renew_certificate(&self) -> String {
         let key = KeyPair::generate().unwrap();
-        let params = CertificateParams::new(vec!["127.0.0.1".to_owned()]).unwrap();
+        let params = CertificateParams::new([self.server.ip("node1")]).unwrap();
         let certificate = pem("CERTIFICATE", params.self_signed(&key).unwrap().der());
         self.server.run(["stop", "node1"]);
         self.server.file("node.pem", &certificate);
         self.server.file("node.key", &pem("PRIVATE KEY", &key.serialize_der()));
         self.pod.file("secret/ca.crt", &certificate);
         self.pod.file("secret/url", &self.url("https"));
-        self.start("tls: {cert_file: node.pem, key_file: node.key}");
+        self.server.start_with("node1", "tls: {cert_file: node.pem, key_file: node.key}");
         certificate
     }
 
@@ -129,7 +120,7 @@ fn the_secret_comes_after_options_and_local_nodes_and_before_its_variables() {
     // Commands for a node of this machine do not even read the Secret.
     pod.file("secret/token", "no token");
     one_line(&setup.kvs(pod, whoami).assert().code(1), ["secret/token"]);
-    let socket = format!("unix:{}", server.path("data/admin.sock").display());
+    let socket = format!("unix:{}", server.path("data-node1/admin.sock").display());
     assert_eq!(user(setup.kvs(pod, whoami).args(["--server", &socket])), owner);
     assert_eq!(user(setup.kvs(server, whoami).args(["--local", "node1"])), owner);
 }

@@ -1,6 +1,7 @@
 //! Each command that looks for the node of this machine, with each way of starting that node.
 
 use std::fs::{self, Permissions};
+use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
@@ -8,31 +9,35 @@ use std::process::Command;
 use kvs_config::{POD_FILE, POD_LIVE_FILE};
 use kvs_system::config::PACKAGED_FILE;
 
-use super::growth::start;
-use crate::support::{Foreground, Machine, free_port, namespace, one_line, stdout};
+use super::growth::{invite, start};
+use crate::support::{Foreground, Machine, namespace, one_line, stdout, wait_until_ready};
 
-/// Starts a node whose configuration file exists. It is given the port for its options.
-type Start = fn(&Machine, &str) -> Option<Foreground>;
+/// Starts a node whose configuration file exists.
+type Start = fn(&Machine) -> Option<Foreground>;
+
+const FILE_PORT: &str = "8081";
+/// The port that an option or a variable gives a node instead.
+const OTHER_PORT: &str = "8082";
 
 const STARTS: [(&str, Start); 5] = [
-    ("in the background", |machine, _| {
+    ("in the background", |machine| {
         machine.run(["start"]);
         None
     }),
-    ("with variables", |machine, port| {
-        let variables = [("KVS__DATA_DIR", "other"), ("KVS__PORT", port)];
+    ("with variables", |machine| {
+        let variables = [("KVS__DATA_DIR", "other"), ("KVS__PORT", OTHER_PORT)];
         machine.kvs(["start"]).envs(variables).assert().success();
         None
     }),
-    ("in the foreground", |machine, _| Some(ready(machine.spawn(["run"])))),
-    ("with options", |machine, port| {
-        Some(ready(machine.spawn(["run", "--data-dir", "other", "--port", port])))
+    ("in the foreground", |machine| Some(ready(machine.spawn(["run"])))),
+    ("with options", |machine| {
+        Some(ready(machine.spawn(["run", "--data-dir", "other", "--port", OTHER_PORT])))
     }),
-    ("without a home", |machine, _| Some(ready(machine.spawn_without_home(["run"])))),
+    ("without a home", |machine| Some(ready(machine.spawn_without_home(["run"])))),
 ];
 
-/// Commands, each with a part of its output. `FILE` stands for the configuration file of the node, and `PEER` for its
-/// port for other nodes.
+/// Commands, each with a part of its output. `FILE` stands for the configuration file of the node, `IP` for its
+/// address, and `PEER` for its port for other nodes.
 type Commands = &'static [(&'static str, &'static str)];
 
 const REQUESTS: Commands =
@@ -42,7 +47,7 @@ const BY_NAME: Commands = &[("get own --local config", "7")];
 const CHANGES_OF_CONFIGURATION: Commands = &[
     ("edge join edge.json", "catalog"),
     ("edge leave --yes", "has left its hub"),
-    ("cluster invite --address 127.0.0.1", "PEER"),
+    ("cluster invite --address IP", "IP:PEER"),
     ("cluster join - --yes", ""),
     ("get of-hub", "8"),
 ];
@@ -53,28 +58,39 @@ fn ready(child: std::process::Child) -> Foreground {
     node
 }
 
-fn check(how: &str, file: &str, start_node: Start, commands: &[Commands]) {
-    let (hub, machine) = (Machine::new(), Machine::new());
-    start(&hub, "hub", "");
-    hub.run(["put", "of-hub", "8"]);
-    machine.file("edge.json", &hub.run(["edge", "invite", "shop", "--pull", "catalog"]));
-    let invitation = hub.run(["cluster", "invite", "--address", "127.0.0.1"]);
-    let (of_file, of_option) = (free_port(), free_port());
+fn configure(machine: &Machine, file: &str) {
     // An installed node does not keep its data beside its configuration.
     let data_dir = if Path::new(file).is_absolute() {
         format!("data_dir: {}\n", machine.path("installed").display())
     } else {
         String::new()
     };
-    machine.file(file, &format!("port: {of_file}\ndigest_leaves: 65536\n{data_dir}"));
-    let _node = start_node(&machine, &of_option.to_string());
-    let peer_port = 1_000 + if machine.path("other").exists() { of_option } else { of_file };
+    let ip = machine.ip("own");
+    machine.file(
+        file,
+        &format!("bind_address: {ip}\nport: {FILE_PORT}\ndigest_leaves: 65536\n{data_dir}"),
+    );
+}
+
+fn check(how: &str, file: &str, start_node: Start, commands: &[Commands]) {
+    let (hub, machine) = (Machine::new(), Machine::new());
+    start(&hub, "hub", "");
+    hub.run(["put", "of-hub", "8"]);
+    machine.file("edge.json", &hub.run(["edge", "invite", "shop", "--pull", "catalog"]));
+    let invitation = invite(&hub, "hub");
+    configure(&machine, file);
+    let _node = start_node(&machine);
+    let port = if machine.path("other").exists() { OTHER_PORT } else { FILE_PORT };
+    let address = SocketAddr::new(machine.address("own").ip(), port.parse().unwrap());
+    let (ip, peer_port) = (machine.ip("own"), (address.port() + 1_000).to_string());
+    let filled =
+        |text: &str| text.replace("IP", &ip).replace("PEER", &peer_port).replace("FILE", file);
     for (command, expected) in commands.concat() {
+        wait_until_ready(address);
         let mut run = machine.kvs([]);
-        run.args(command.replace("FILE", file).split(' ')).write_stdin(&*invitation);
+        run.args(filled(command).split(' ')).write_stdin(&*invitation);
         let output = stdout(&run.assert().append_context("started", how.to_owned()).success());
-        let expected = expected.replace("PEER", &peer_port.to_string());
-        assert!(output.contains(&expected), "{command}, started {how}: {output}");
+        assert!(output.contains(&filled(expected)), "{command}, started {how}: {output}");
     }
 }
 
@@ -98,8 +114,7 @@ fn with_own_etc(body: impl FnOnce()) {
 #[ignore = "needs a mount namespace: root, or unprivileged user namespaces"]
 fn every_command_finds_the_service_of_the_package() {
     // The service has another user, so it is not in the registry of the one who types commands.
-    let service: Start =
-        |machine, _| Some(ready(machine.spawn_without_home(["run", PACKAGED_FILE])));
+    let service: Start = |machine| Some(ready(machine.spawn_without_home(["run", PACKAGED_FILE])));
     let commands = [REQUESTS, CHANGES_OF_CONFIGURATION];
     with_own_etc(|| check("as a service", PACKAGED_FILE, service, &commands));
 }
@@ -107,7 +122,7 @@ fn every_command_finds_the_service_of_the_package() {
 #[test]
 #[ignore = "needs a mount namespace: root, or unprivileged user namespaces"]
 fn requests_find_the_node_of_a_pod() {
-    let pod: Start = |machine, _| {
+    let pod: Start = |machine| {
         Some(ready(machine.spawn_without_home(["run", POD_FILE, "--live", POD_LIVE_FILE])))
     };
     with_own_etc(|| check("in a pod", POD_FILE, pod, &[REQUESTS]));
@@ -120,13 +135,10 @@ fn commands_that_change_the_configuration_of_a_pod_name_the_way_and_write_nothin
         let (hub, machine) = (Machine::new(), Machine::new());
         start(&hub, "hub", "");
         machine.file("edge.json", &hub.run(["edge", "invite", "shop", "--pull", "catalog"]));
-        machine.file("db.invite", &hub.run(["cluster", "invite", "--address", "127.0.0.1"]));
+        machine.file("db.invite", &invite(&hub, "hub"));
         fs::set_permissions(machine.path("db.invite"), Permissions::from_mode(0o600)).unwrap();
         machine.run(["cluster", "new", "--out", "plain.kvs"]);
-        let (port, data_dir) = (free_port(), machine.path("installed"));
-        let settings =
-            format!("port: {port}\ndigest_leaves: 65536\ndata_dir: {}\n", data_dir.display());
-        machine.file(POD_FILE, &settings);
+        configure(&machine, POD_FILE);
         // Kubernetes mounts a ConfigMap like this.
         let mount = Command::new("mount").args(["-o", "remount,bind,ro", "none", "/etc"]).status();
         assert!(mount.unwrap().success());
@@ -143,6 +155,6 @@ fn commands_that_change_the_configuration_of_a_pod_name_the_way_and_write_nothin
             one_line(&refused, [POD_FILE, "spec.hub", "kubectl kvs invite"]);
             assert_eq!(files(), before, "{command}");
         }
-        assert!(!data_dir.join("edge.json").exists());
+        assert!(!machine.path("installed/edge.json").exists());
     });
 }

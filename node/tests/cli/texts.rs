@@ -1,6 +1,6 @@
 //! Values, keys and times on a terminal.
 
-use crate::support::{OneNode, free_port, one_line, stderr};
+use crate::support::{OneNode, one_line, stderr};
 
 #[test]
 fn a_word_is_stored_as_text_with_an_option_or_after_confirmation() {
@@ -162,11 +162,9 @@ fn a_terminal_shows_short_ids_and_relative_times() {
 
 #[test]
 fn a_missing_key_and_an_unreachable_node_have_different_exit_codes() {
-    let mut node = OneNode::new();
+    let node = OneNode::new();
     node.kvs(["get", "a"]).assert().code(1);
     node.machine.run(["stop", "node1"]);
-    // The system can give the port of the stopped node to a node of another test.
-    node.url = format!("http://127.0.0.1:{}", free_port());
     one_line(&node.kvs(["get", "a"]).assert().code(3), ["Connection refused"]);
     // Without `http://`.
     let address = node.url.strip_prefix("http://").unwrap();

@@ -13,7 +13,9 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 
 use super::accounts::pem;
-use crate::support::{DEADLINE, Foreground, Machine, http, one_line, stderr, stdout, wait};
+use crate::support::{
+    DEADLINE, Foreground, LOCALHOST, Machine, http, one_line, stderr, stdout, wait,
+};
 
 type Change = fn(&mut CertificateParams);
 
@@ -35,10 +37,7 @@ fn self_signed(machine: &Machine, name: &str, change: Change) -> Issuer<'static,
 /// Starts the node `node` with `own.pem`, which is also the authority of its clients.
 fn start(machine: &Machine, auth_enabled: bool) -> String {
     let tls = "{cert_file: own.pem, key_file: own.key, client_ca_file: own.pem}";
-    let settings =
-        format!("port: 0\ndigest_leaves: 65536\nauth_enabled: {auth_enabled}\ntls: {tls}");
-    machine.file("node.yaml", &settings);
-    machine.start_configured("node")
+    machine.start_with("node", &format!("{LOCALHOST}auth_enabled: {auth_enabled}\ntls: {tls}"))
 }
 
 fn secured(change: Change) -> (Machine, String) {
@@ -152,8 +151,7 @@ fn s3_is_verified_with_the_bundle_in_the_environment() {
     one_line(&verify("absent.pem").code(1), ["absent.pem in AWS_CA_BUNDLE cannot be read"]);
     one_line(&verify("own.pem").code(1), ["there is no kvs-0123456789ab"]);
 
-    let settings = "port: 0\ndigest_leaves: 65536\ndata_dir: saved\nbackup_target: s3://bucket";
-    machine.file("saved.yaml", settings);
+    machine.configure("saved", "backup_target: s3://bucket");
     for (bundle, wanted) in [("", "AWS_CA_BUNDLE"), ("own.pem", "404")] {
         machine.kvs(["restart", "saved"]).envs(variables(bundle)).assert().success();
         let create = machine.kvs(["backup", "create", "--local", "saved"]).assert().code(1);
@@ -223,7 +221,7 @@ fn a_certificate_of_version_1_is_named_wherever_it_is_used() {
 
     let get = ["get", "a", "--server", &url, "--ca", "own.pem", "--cert", "client.pem"];
     one_line(&machine.kvs(get).assert().code(1), words);
-    machine.file("old.yaml", "port: 0\ntls: {cert_file: client.pem, key_file: client.pem}");
+    machine.configure("old", "tls: {cert_file: client.pem, key_file: client.pem}");
     one_line(&machine.kvs(["run", "old"]).assert().code(1), words);
 
     present(&machine, &url, certificate, &key);

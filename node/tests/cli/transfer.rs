@@ -5,7 +5,7 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use assert_cmd::Command;
 use serde_json::Value;
 
-use crate::support::{Machine, one_line, stderr, stdout, text};
+use crate::support::{Machine, NO_AUTH, one_line, stderr, stdout, text};
 
 fn to(machine: &Machine, url: &str, lines: &str) -> Command {
     let mut command = machine.kvs(["import", "--json", "--server", url]);
@@ -217,12 +217,7 @@ fn an_import_respects_the_batch_limits_of_the_node() {
         ("bytes", "limits:\n  value_size: 1KiB\n  batch_size: 1KiB\n"),
         ("items", "limits:\n  batch_items: 3\n"),
     ] {
-        machine.file(
-            &format!("{name}.yaml"),
-            &format!("port: 0\nauth_enabled: false\ndata_dir: {name}\n{limits}"),
-        );
-        machine.run(["start", name]);
-        let url = machine.status(name)["address"].as_str().unwrap().to_owned();
+        let url = machine.start_with(name, &format!("{NO_AUTH}{limits}"));
         let line = |number| format!("{{\"key\":\"k/{number}\",\"data\":\"{:100}\"}}\n", "x");
         let large = format!("{{\"key\":\"large\",\"data\":\"{:1100}\"}}\n", "x");
         let lines = (0..40).map(line).chain([large]).collect::<String>();

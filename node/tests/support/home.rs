@@ -1,17 +1,20 @@
 //! The folder and configuration of a node. This is the one way to start its process.
 
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 
+use kvs_testing::loopback;
 use tempfile::TempDir;
 
 use super::{KVS, Process, program};
 
 /// A setting that causes many flushes and compactions.
 pub(crate) const SMALL_FILES: &str = "write_buffer: 4MiB\n";
+
+const CONFIG: &str = "config.yaml";
 
 /// Less memory and disk space than by default.
 const SETTINGS: &str = "\
@@ -60,12 +63,12 @@ impl Home {
         Self { _temporary: Some(Arc::new(temporary)), ..home }
     }
 
-    /// A single node in this folder, on a port that the system chooses.
+    /// A single node in this folder, at an IP address of its own and on a port that the system chooses.
     pub(crate) fn at(folder: &Path, settings: &str) -> Self {
         fs::create_dir_all(folder.join("data")).unwrap();
         Self {
             folder: folder.to_owned(),
-            address: (Ipv4Addr::LOCALHOST, 0).into(),
+            address: (loopback::address().ip(), 0).into(),
             settings: format!("{SETTINGS}{settings}"),
             launcher: Vec::new(),
             program: KVS.into(),
@@ -175,16 +178,17 @@ impl Home {
         (process.wait_for_exit().await.code(), process.log())
     }
 
+    /// Writes its configuration, also while its node runs.
     pub(crate) fn write_config(&self) -> PathBuf {
-        let config = self.folder.join("config.yaml");
-        let address =
-            format!("bind_address: {}\nport: {}\n", self.address.ip(), self.address.port());
-        fs::write(&config, last_of_each(&format!("{}{address}", self.settings))).unwrap();
+        let config = self.folder.join(CONFIG);
+        replace_file(&config, &config_text(self.address, &self.settings));
         config
     }
 
     fn command(&self) -> Command {
-        let config = self.write_config();
+        let config = self.folder.join(CONFIG);
+        // The file is written in place, since a full disk has no room for a second one.
+        fs::write(&config, config_text(self.address, &self.settings)).unwrap();
         let mut command = match self.launcher.split_first() {
             None => self.program(),
             Some((launcher, arguments)) => {
@@ -215,29 +219,30 @@ impl TestClock {
 
     /// The offset is in milliseconds.
     pub(crate) fn set(&self, offset: i64) {
-        self.write(&offset.to_string());
+        replace_file(&self.file, &offset.to_string());
     }
 
     /// Moves the monotonic clock too, so that a running node takes this for time that has passed, and not for an error.
     pub(crate) fn pass(&self, offset: i64) {
-        self.write(&format!("{offset} {offset}"));
-    }
-
-    /// The file is replaced as a whole, because the node may read it at any time.
-    fn write(&self, text: &str) {
-        let new = self.file.with_extension("new");
-        fs::write(&new, text).unwrap();
-        fs::rename(new, &self.file).unwrap();
+        replace_file(&self.file, &format!("{offset} {offset}"));
     }
 }
 
-/// The last line for each setting.
-fn last_of_each(settings: &str) -> String {
+/// Writes a file that another process may read at any time, and so must never see empty or in part.
+pub(super) fn replace_file(path: &Path, text: &str) {
+    let new = path.with_added_extension("new");
+    fs::write(&new, text).unwrap();
+    fs::rename(new, path).unwrap();
+}
+
+/// The configuration of a node at this address. `settings` are lines of YAML, and the last one with a name counts.
+pub(super) fn config_text(address: SocketAddr, settings: &str) -> String {
+    let settings = format!("bind_address: {}\nport: {}\n{settings}", address.ip(), address.port());
     let name = |line: &str| line.split(':').next().map(str::to_owned);
     let lines: Vec<&str> = settings.lines().collect();
     let is_last = |at: &usize| lines[at + 1..].iter().all(|later| name(later) != name(lines[*at]));
     let last: Vec<&str> = (0..lines.len()).filter(is_last).map(|at| lines[at]).collect();
-    last.join("\n")
+    last.join("\n") + "\n"
 }
 
 fn copy_folder(from: &Path, to: &Path) {

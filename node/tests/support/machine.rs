@@ -1,62 +1,98 @@
 //! The machine of a user: a home directory in a temporary folder, commands that run in it, and their output.
 
 use std::fs::File;
-use std::io::{BufRead as _, BufReader, Lines, Read as _, Write as _};
-use std::net::{TcpListener, UdpSocket};
+use std::io::{BufRead as _, BufReader, Lines, PipeWriter, Read as _, Write as _};
+use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::Mutex;
 
 use assert_cmd::Command;
 use assert_cmd::assert::Assert;
 use rustix::process::Signal;
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use serde_json::Value;
-use tempfile::TempDir;
 
-use super::{DEADLINE, kvs, signal, wait};
+use super::home::{config_text, replace_file};
+use super::{DEADLINE, PORT, Site, kvs, signal, wait};
 
-/// A home directory. Nodes that were started in it are stopped with it. If the test fails, their logs are printed.
+pub(crate) const NO_AUTH: &str = "auth_enabled: false\n";
+
+/// Settings for a node that must be at 127.0.0.1. Once it stops or restarts, another test can get its port.
+pub(crate) const LOCALHOST: &str = "bind_address: 127.0.0.1\nport: 0\n";
+
+/// A home directory, and an IP address for each node. Nodes that were started in it are stopped with it. If the test
+/// fails, their logs are printed.
 pub(crate) struct Machine {
-    dir: TempDir,
+    site: Site,
+    /// The names that have got an address, in the order of their addresses.
+    hosts: Mutex<Vec<String>>,
 }
 
 impl Machine {
     pub(crate) fn new() -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        std::fs::create_dir(dir.path().join("home")).unwrap();
-        Self { dir }
+        let site = Site::new();
+        std::fs::create_dir(site.path("home")).unwrap();
+        Self { site, hosts: Mutex::default() }
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
-        self.dir.path().join(name)
+        self.site.path(name)
     }
 
-    /// Writes a file and returns its path.
+    /// The address for clients of the node with this name. Nothing else ever listens there.
+    pub(crate) fn address(&self, name: &str) -> SocketAddr {
+        let mut hosts = self.hosts.lock().unwrap();
+        let index = hosts.iter().position(|host| host == name).unwrap_or_else(|| {
+            hosts.push(name.to_owned());
+            hosts.len() - 1
+        });
+        SocketAddr::new(self.site.ip(u8::try_from(index + 1).unwrap()), PORT)
+    }
+
+    /// The IP address of the node with this name, as an argument.
+    pub(crate) fn ip(&self, name: &str) -> String {
+        self.address(name).ip().to_string()
+    }
+
+    /// Creates or replaces a file in one step, and returns its path.
     pub(crate) fn file(&self, name: &str, text: &str) -> PathBuf {
         let path = self.path(name);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
-        std::fs::write(&path, text).unwrap();
+        replace_file(&path, text);
         path
     }
 
-    /// Writes a configuration with a free port and without authentication.
+    /// Writes `NAME.yaml` for a node at [`Self::address`] with its data in `data-NAME`. `settings` are further lines of
+    /// YAML. The rest is left to the defaults, so the node requires authentication.
+    pub(crate) fn configure(&self, name: &str, settings: &str) -> PathBuf {
+        let settings = format!("digest_leaves: 65536\ndata_dir: data-{name}\n{settings}");
+        self.file(&format!("{name}.yaml"), &config_text(self.address(name), &settings))
+    }
+
+    /// Changes a configuration. `settings` are lines of YAML, and replace those with the same name.
+    pub(crate) fn change_config(&self, name: &str, settings: &str) {
+        let before = std::fs::read_to_string(self.path(&format!("{name}.yaml"))).unwrap();
+        self.configure(name, &(before + settings));
+    }
+
+    /// Writes a configuration without authentication.
     pub(crate) fn config(&self, name: &str) -> PathBuf {
-        let text =
-            format!("port: 0\ndigest_leaves: 65536\ndata_dir: data-{name}\nauth_enabled: false\n");
-        self.file(&format!("{name}.yaml"), &text)
+        self.configure(name, NO_AUTH)
     }
 
     /// Writes a configuration with seeds, and returns the address of the node.
     pub(crate) fn config_with_seeds(&self, name: &str, seeds: &[&str]) -> String {
-        let port = free_port();
-        let seeds = serde_json::to_string(seeds).unwrap();
-        let text = format!(
-            "node_id: {name}\nport: {port}\ndigest_leaves: 65536\ndata_dir: data-{name}\n\
-             seed_nodes: {seeds}\nsync_interval: 1s\nauth_enabled: false\n"
-        );
-        self.file(&format!("{name}.yaml"), &text);
-        format!("127.0.0.1:{port}")
+        let settings =
+            format!("node_id: {name}\nseed_nodes: {seeds:?}\nsync_interval: 1s\n{NO_AUTH}");
+        self.configure(name, &settings);
+        self.address(name).to_string()
+    }
+
+    /// Starts a new node in the background with the `settings` of [`Self::configure`], and returns its URL.
+    pub(crate) fn start_with(&self, name: &str, settings: &str) -> String {
+        self.configure(name, settings);
+        self.start_configured(name)
     }
 
     /// Starts a node in the background, and returns its URL.
@@ -87,6 +123,22 @@ impl Machine {
             let peers = status["peers"].as_array();
             let connected = peers.map_or(0, |peers| peers.iter().filter(open).count());
             status["life"] == "serving" && connected + 1 == count
+        });
+    }
+
+    /// Waits until the status of a node shows another member with this value in a field.
+    pub(crate) fn wait_for_peer(
+        &self,
+        url: &str,
+        name: &str,
+        field: &str,
+        value: impl Into<Value>,
+    ) {
+        let value = value.into();
+        wait::block_until(&format!("{url} shows {name} with {field}: {value}"), || {
+            let status = self.cluster_status(url);
+            let mut peers = status["peers"].as_array().into_iter().flatten();
+            peers.any(|peer| peer["name"] == name && peer[field] == value)
         });
     }
 
@@ -172,24 +224,25 @@ impl Machine {
         (shown(ours), code)
     }
 
-    /// Lists the files in a folder whose names begin with `start`.
+    /// Lists the files in a folder whose names begin with `start`, sorted by name.
     pub(crate) fn files(&self, folder: &str, start: &str) -> Vec<String> {
         let files = std::fs::read_dir(self.path(folder)).unwrap().map(Result::unwrap);
         let names = files.map(|file| file.file_name().into_string().unwrap());
-        names.filter(|name| name.starts_with(start)).collect()
+        let mut names: Vec<_> = names.filter(|name| name.starts_with(start)).collect();
+        names.sort();
+        names
     }
 
     /// A command in the folder of the test, for callers that start it themselves.
     pub(crate) fn std<const N: usize>(&self, arguments: [&str; N]) -> std::process::Command {
         let mut command = kvs();
-        command.env("HOME", self.path("home")).current_dir(self.dir.path()).args(arguments);
+        command.env("HOME", self.path("home")).current_dir(self.path("")).args(arguments);
         command
     }
 
-    /// Starts a new node in the background, and returns its URL.
+    /// Starts a new node in the background without authentication, and returns its URL.
     pub(crate) fn start(&self, name: &str) -> String {
-        self.config(name);
-        self.start_configured(name)
+        self.start_with(name, NO_AUTH)
     }
 
     pub(crate) fn status(&self, name: &str) -> Value {
@@ -204,6 +257,11 @@ impl Machine {
     pub(crate) fn log(&self, name: &str) -> String {
         let path = format!("home/.kvs/logs/kvs_{name}.yaml.log");
         std::fs::read_to_string(self.path(&path)).unwrap()
+    }
+
+    /// Waits until the log of a node contains a text.
+    pub(crate) fn wait_for_log(&self, name: &str, text: &str) {
+        wait::block_until(&format!("{name} logs {text:?}"), || self.log(name).contains(text));
     }
 
     fn names(&self) -> Vec<String> {
@@ -334,20 +392,26 @@ fn shown(mut ours: File) -> String {
     String::from_utf8(shown).unwrap()
 }
 
-/// Returns a free port whose peer port is free as well. It is below 32768, since the system may give any other port to
-/// another process before the node binds it, and no other test gets it.
-pub(crate) fn free_port() -> u16 {
-    static USED: AtomicU32 = AtomicU32::new(0);
-    let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
-    loop {
-        // Concurrent test runs start from different ports.
-        let next = std::process::id() * 100 + USED.fetch_add(1, Ordering::Relaxed);
-        let port = 10_000 + u16::try_from(next % 20_000).unwrap();
-        let peers = port + 1_000;
-        if is_free(port) && is_free(peers) && UdpSocket::bind(("127.0.0.1", peers)).is_ok() {
-            return port;
-        }
-    }
+/// A pipe that nobody reads.
+pub(crate) fn closed_pipe() -> PipeWriter {
+    let (reader, mut writer) = std::io::pipe().unwrap();
+    drop(reader);
+    // A child that another test is just starting has a copy of the reader until it runs its program.
+    wait::block_until("the pipe is closed", || writer.write(b"\n").is_err());
+    writer
+}
+
+/// Waits until the readiness probe at this address succeeds. A command that restarts a node, such as `kvs edge leave`,
+/// may end before that.
+pub(crate) fn wait_until_ready(address: SocketAddr) {
+    wait::block_until(&format!("{address} is ready"), || {
+        let (mut stream, mut response) = (TcpStream::connect(address)?, String::new());
+        stream.set_read_timeout(Some(DEADLINE))?;
+        write!(stream, "GET /readyz HTTP/1.0\r\nhost: {address}\r\n\r\n")?;
+        stream.read_to_string(&mut response)?;
+        let is_ready = response.split(' ').nth(1) == Some("200");
+        if is_ready { Ok(()) } else { Err(std::io::Error::other(response)) }
+    });
 }
 
 pub(crate) fn stdout(assert: &Assert) -> String {

@@ -1,7 +1,8 @@
 //! What the tests of processes share. What other suites use too is in the crate `kvs-testing`.
 //!
 //! A [`Home`] describes a node and starts it as a [`Process`]. A [`Site`] has the homes of a cluster. A [`Machine`]
-//! runs commands as a user does, including `kvs start`. [`TwoSites`] has the homes of a cluster with a link.
+//! runs commands as a user does, including `kvs start`, in a site of its own. [`TwoSites`] has the homes of a cluster
+//! with a link.
 
 pub(crate) mod deployment;
 mod disk;
@@ -22,11 +23,12 @@ pub(crate) use kvs_testing::ledger::{Allowance, KeyState, Ledger, Lost, MAX_SKEW
 pub(crate) use kvs_testing::seed::{self, Seed};
 pub(crate) use kvs_testing::wait::{self, DEADLINE};
 pub(crate) use machine::{
-    Foreground, Machine, OneNode, free_port, one_line, stderr, stdout, terminal, text,
+    Foreground, LOCALHOST, Machine, NO_AUTH, OneNode, closed_pipe, one_line, stderr, stdout,
+    terminal, text, wait_until_ready,
 };
 pub(crate) use network::{Network, PartitionedSite};
 pub(crate) use process::Process;
-pub(crate) use program::{KVS, import, kvs, last_release, release_0_2, signal};
+pub(crate) use program::{KVS, import, kvs, last_release, release_0_2, release_0_3, signal};
 pub(crate) use requests::{all_connected, all_converged, all_ready, fetch, http, json, problem};
 pub(crate) use site::{PEER_PORT, PORT, Site};
 pub(crate) use sites::{LINK_PORT, TwoSites, all_linked, all_settled, gateway};

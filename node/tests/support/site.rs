@@ -2,8 +2,8 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
-use std::sync::LazyLock;
-use std::sync::atomic::{AtomicU16, Ordering};
+
+use kvs_testing::loopback;
 
 use super::{Home, kvs};
 
@@ -31,11 +31,7 @@ pub(crate) struct Site {
 impl Site {
     /// On loopback addresses.
     pub(crate) fn new() -> Self {
-        // The start is random because of other runs. If each network were, two tests of one run would meet now and then.
-        static NEXT: LazyLock<AtomicU16> = LazyLock::new(|| AtomicU16::new(rand::random()));
-        let [second, third] = NEXT.fetch_add(1, Ordering::Relaxed).to_be_bytes();
-        // Other programs use 127.0.0.0/24.
-        Self::of([127, second.max(1), third])
+        Self::of(loopback::network())
     }
 
     pub(crate) fn of(network: [u8; 3]) -> Self {

@@ -6,7 +6,7 @@ use assert_cmd::assert::Assert;
 use rustix::process::{Pid, Signal, test_kill_process};
 
 use super::{STAGES, Shop, prints};
-use crate::support::{KVS, signal, wait};
+use crate::support::{KVS, closed_pipe, signal, wait};
 
 impl Shop {
     pub(super) fn check(&self, script: &str, options: &str) -> Assert {
@@ -264,10 +264,9 @@ fn a_check_can_ask_for_the_status_of_its_deployment() {
 
 #[test]
 fn a_check_that_prints_passes_although_nobody_reads_the_output() {
-    let (shop, (reader, writer)) = (changed(), std::io::pipe().unwrap());
-    drop(reader);
+    let shop = changed();
     let mut apply = shop.process("apply config --yes --check pwd");
-    assert!(apply.stdout(Stdio::null()).stderr(writer).status().unwrap().success());
+    assert!(apply.stdout(Stdio::null()).stderr(closed_pipe()).status().unwrap().success());
     assert_eq!(shop.carts(), ["2", "2"]);
     shop.write([("base/cart", "3")]);
     prints(&shop.check("echo $((6 * 7)) errors; false", "").code(6), ["42 errors"]);

@@ -112,7 +112,7 @@ async fn separated_sites_need_an_option_except_for_undoing_and_their_merge_is_re
             true
         );
     }
-    let waiting = iad.kvs(&format!("deployment status shop {overtaken} --wait --timeout 30s"));
+    let waiting = iad.kvs(&format!("deployment status shop {overtaken} --wait"));
     prints(&waiting.code(1), [&format!("without knowing of {overtaken}")]);
     fra.apply("--wait").success();
     iad.run("deployment status shop --wait");

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use serde_json::json;
 
 use super::{STAGES, Shop, json_lines, prints};
-use crate::support::{free_port, stderr, stdout};
+use crate::support::{stderr, stdout};
 
 const SCHEMA: &str = r#"{"properties": {"limit": {"maximum": 100}}}"#;
 
@@ -35,7 +35,7 @@ fn an_apply_makes_the_prefix_equal_to_the_folder_and_a_second_one_does_nothing()
 
 #[test]
 fn wrong_usage_and_a_missing_node_have_their_exit_codes() {
-    let mut shop = Shop::applied();
+    let shop = Shop::applied();
     for options in [
         "",
         "--under /",
@@ -47,8 +47,6 @@ fn wrong_usage_and_a_missing_node_have_their_exit_codes() {
     }
     shop.command("apply config --under shop --yes").args(["--check", " "]).assert().code(2);
     shop.machine.run(["stop", "node1"]);
-    // The system can give the port of the stopped node to a node of another test.
-    shop.url = format!("http://127.0.0.1:{}", free_port());
     shop.plan("").code(3);
     shop.apply("").code(3);
 }

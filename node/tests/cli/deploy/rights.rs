@@ -239,7 +239,7 @@ fn every_plan_fails_for_a_quota_and_for_acknowledgements_that_would_refuse_the_a
     let root = format!("Authorization: Bearer {}", shop.admin("token create --user root").trim());
     let (url, body) = (format!("{}/kv/shop/safe/_metadata", shop.url), r#"{"acks":2}"#);
     assert_cmd::Command::new("curl")
-        .args(["-fsX", "PATCH", "-H", &root, "-d", body, &url])
+        .args(["--noproxy", "*", "-fsX", "PATCH", "-H", &root, "-d", body, &url])
         .assert()
         .success();
     all_fail("2 nodes are to have this write on disk");

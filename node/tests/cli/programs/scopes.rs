@@ -1,7 +1,7 @@
 //! Commands that follow keys while a scope is missing.
 
 use super::running::{Running, events_until, words};
-use crate::support::{Machine, stderr, stdout};
+use crate::support::{Machine, http, stderr, stdout};
 
 /// A node with the keys `base/a` and `more/b`, and the user `app` with a token in the file `token`.
 struct Store {
@@ -12,8 +12,7 @@ struct Store {
 impl Store {
     fn new(scopes: &[&str]) -> Self {
         let machine = Machine::new();
-        machine.file("node1.yaml", "port: 0\ndigest_leaves: 65536\ndata_dir: data-node1\n");
-        let store = Self { url: machine.start_configured("node1"), machine };
+        let store = Self { url: machine.start_with("node1", ""), machine };
         store.machine.run(["put", "base/a", "1"]);
         store.machine.run(["put", "more/b", "1"]);
         store.machine.run(["user", "create", "app"]);
@@ -28,8 +27,7 @@ impl Store {
     }
 
     fn renew_token(&self) {
-        self.machine.file("token.new", &self.machine.run(["token", "create", "--user", "app"]));
-        std::fs::rename(self.machine.path("token.new"), self.machine.path("token")).unwrap();
+        self.machine.file("token", &self.machine.run(["token", "create", "--user", "app"]));
     }
 
     fn start(&self, command: &str, arguments: &[&str]) -> Running {
@@ -126,16 +124,13 @@ fn a_prefix_that_was_never_readable_is_reported_and_empties_no_file() {
 #[tokio::test]
 async fn a_command_without_credentials_does_not_ask_for_scopes_which_would_be_a_failed_login() {
     let machine = Machine::new();
-    let settings =
-        "port: 0\ndigest_leaves: 65536\ndata_dir: data-node1\nallow_anonymous_read: true\n";
-    machine.file("node1.yaml", settings);
-    let url = machine.start_configured("node1");
+    let url = machine.start_with("node1", "allow_anonymous_read: true\n");
     machine.run(["put", "base/a", "1"]);
     // An empty prefix is a reason to ask.
     let mut command = machine.kvs(["env", "base", "empty", "--once", "--server", &url]);
     command.assert().success().stdout("A=1\n");
     let token = std::fs::read_to_string(machine.path("data-node1/root-token")).unwrap();
-    let request = reqwest::Client::new().get(format!("{url}/metrics")).bearer_auth(token.trim());
+    let request = http().get(format!("{url}/metrics")).bearer_auth(token.trim());
     let metrics = request.send().await.unwrap().text().await.unwrap();
     assert!(metrics.contains(r#"status="2xx""#));
     assert_eq!(metrics.lines().find(|line| line.contains(r#"status="4xx""#)), None);
