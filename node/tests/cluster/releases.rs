@@ -12,7 +12,7 @@ use crate::cluster::balancer::{Balancer, NODES, running};
 use crate::support::deployment::{Deployment, Role};
 use crate::support::{
     DEADLINE, Home, KVS, PORT, Process, Seed, Site, all_connected, all_converged, last_release,
-    release_0_2, seed, wait,
+    release_0_2, release_0_3, seed, wait,
 };
 
 /// Acknowledged writes between two restarts.
@@ -88,6 +88,17 @@ async fn release_0_2_still_replicates_with_this_one_in_every_role() {
 #[ignore = "needs the program of the last release in KVS_RELEASED"]
 async fn the_deployments_of_a_node_of_the_last_release_are_undone_there_and_restored_after_its_upgrade()
  {
+    undo_and_restore_deployments(&last_release()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the program of release 0.3 in KVS_RELEASED_0_3"]
+async fn the_deployments_of_a_node_of_release_0_3_are_undone_there_and_restored_after_its_upgrade()
+{
+    undo_and_restore_deployments(&release_0_3()).await;
+}
+
+async fn undo_and_restore_deployments(released: &Path) {
     let site = Site::new();
     let home = site.home(1, "clustering_enabled: false\n");
     let files = tempfile::tempdir().unwrap();
@@ -112,7 +123,7 @@ async fn the_deployments_of_a_node_of_the_last_release_are_undone_there_and_rest
         .status
         .code()
     };
-    let node = home.with_program(&last_release()).start_ready().await;
+    let node = home.with_program(released).start_ready().await;
     assert_eq!([apply("2", "true"), apply("3", "false")], [Some(0), Some(6)]);
     let undo = node.client().delivery("shop", None, false).await.unwrap().current.unwrap();
     node.stop().await;
@@ -141,7 +152,7 @@ async fn replicate_in_every_role(released: PathBuf) {
                 deployment.exchange(&deployment.all()).await?;
             }
         }
-        deployment.until_complete().await
+        deployment.until_complete().await.map(|()| deployment.pass())
     };
     let results = futures_util::future::join_all(Role::ALL.map(|(_, role)| roll(role))).await;
     for ((name, _), result) in Role::ALL.into_iter().zip(results) {

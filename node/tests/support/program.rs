@@ -15,6 +15,11 @@ pub(crate) fn last_release() -> PathBuf {
     released_program("KVS_RELEASED")
 }
 
+/// The last release whose deployments have neither intents nor schemas.
+pub(crate) fn release_0_3() -> PathBuf {
+    released_program("KVS_RELEASED_0_3")
+}
+
 /// The last release without deployments, assignments and receipts. Edges may run it long after their hub was upgraded.
 pub(crate) fn release_0_2() -> PathBuf {
     released_program("KVS_RELEASED_0_2")
