@@ -13,6 +13,8 @@ use super::{signal, wait};
 
 /// Precedes the address in what a node prints when it is ready.
 const READY: &str = " is ready at http://";
+/// The same for a node that has needed more than ten seconds, and so is not ready yet.
+const UP: &str = " is up at http://";
 
 /// A running node; killed when dropped. If the test fails, its log is printed.
 #[derive(Debug)]
@@ -41,13 +43,18 @@ impl Process {
         Self { child, address, log, readers }
     }
 
-    /// Waits until it prints that it is ready. That line also has the port, if the system chose it.
+    /// Waits until it is ready. Its greeting also has the port, if the system chose it.
     pub(super) async fn ready(mut self) -> Self {
         let printed = async || {
             assert_eq!(self.child.try_wait().unwrap(), None, "the node did not start");
-            Some(self.log().split_once(READY)?.1.lines().next()?.parse().unwrap())
+            let log = self.log();
+            let (_, rest) = log.split_once(READY).or_else(|| log.split_once(UP))?;
+            Some(rest.split([',', '\n']).next()?.parse().unwrap())
         };
-        self.address = wait::until("the node is ready", printed).await;
+        self.address = wait::until("the node is up", printed).await;
+        if !self.log().contains(READY) {
+            self.wait_until_ready().await;
+        }
         self
     }
 
