@@ -1,12 +1,10 @@
 //! `kvs edge`.
 
 use super::growth::start;
-use crate::support::{Machine, one_line, stderr, stdout, wait, wait_until_ready};
+use crate::support::{Machine, one_line, stderr, stdout, wait};
 
-/// Makes an edge leave its hub, and waits for the end of its restart.
 pub(super) fn leave(machine: &Machine, name: &str) {
     machine.run(["edge", "leave", "--local", name, "--yes"]);
-    wait_until_ready(machine.address(name));
 }
 
 #[test]
@@ -93,7 +91,6 @@ fn an_edge_joins_and_leaves_from_any_folder() {
         shop.file("home/config.yaml", "edge_file: other.json\n");
         let mut leave = shop.kvs(["edge", "leave", "--yes"]);
         leave.args(options).current_dir(&elsewhere).assert().success();
-        wait_until_ready(shop.address("shop"));
         one_line(&shop.kvs(["edge", "status"]).assert().code(1), ["no edge"]);
         assert_eq!(std::fs::read_to_string(&unrelated).unwrap(), "edge_file: other.json\n");
     }

@@ -3,10 +3,19 @@
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::Ipv4Addr;
 use std::os::unix::net::UnixListener;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
+use axum::Router;
+use axum::routing::get;
+use http::StatusCode;
+use http::header::CONTENT_TYPE;
+use kvs_cli::cluster::joining::until_joined;
+use kvs_client::{Client, ErrorCode};
 use serde_json::{Value, json};
+use tokio::task::JoinSet;
+use uuid::Uuid;
 
-use crate::support::{Machine, NO_AUTH, one_line, stderr, stdout, wait, wait_until_ready};
+use crate::support::{Machine, NO_AUTH, http, one_line, stderr, stdout, wait};
 
 /// Starts a node with authentication and without seeds, as the package does. Returns its URL.
 pub(crate) fn start(machine: &Machine, name: &str, settings: &str) -> String {
@@ -37,7 +46,6 @@ fn one_node_becomes_a_cluster_with_its_keys_users_and_tokens() {
         let second = start(&machine, "node2", "");
         let joined = stdout(&join(&machine, &invitation, "node2").assert().success());
         assert!(joined.ends_with("which has 2 members\n"), "{joined}");
-        wait_until_ready(machine.address("node2"));
         assert_eq!(
             machine.run(["get", "shop/db", "--server", &second, "--token", token.trim()]),
             "1\n"
@@ -100,7 +108,6 @@ fn a_node_with_data_of_its_own_asks_first_and_its_keys_modes_and_users_can_be_me
     one_line(&join(&machine, &invitation, "node2").assert().code(2), ["data of its own", "--yes"]);
     assert_eq!(machine.run(["get", "open", "--local", "node2"]), "2\n");
     join(&machine, &invitation, "node2").arg("--yes").assert().success();
-    wait_until_ready(machine.address("node2"));
 
     let merged = machine.run(["cluster", "kept", "--merge", "--local", "node2"]);
     assert_eq!(merged, "4 added, 0 replaced, 0 deleted, 0 kept, 0 unchanged\n");
@@ -321,4 +328,34 @@ fn a_sync_of_a_lone_node_needs_only_its_own_scope() {
     machine.run(["user", "create", "job", "--scope", "admin:cluster:update"]);
     let token = machine.run(["token", "create", "--user", "job"]);
     machine.run(["cluster", "sync", "--server", &url, "--token", token.trim()]);
+}
+
+/// A real node is in this state for only a moment, so a server plays it.
+#[tokio::test]
+async fn a_join_ends_only_once_the_node_accepts_tokens() {
+    static PROBES: AtomicUsize = AtomicUsize::new(0);
+    let status = json!({
+        "cluster": Uuid::nil(), "node": Uuid::nil(), "name": "one", "life": "serving", "now": 9, "held": 8,
+        "held_age": 1, "horizon": 0, "dead_waiting": 0, "clock_ahead": 0, "secrets": [],
+        "peers": [{
+            "id": Uuid::max(), "name": "two", "standing": "joined", "reachable": true, "stream": "open",
+            "versions_behind": 0,
+        }],
+    });
+    // A node may stay unready for a reason that does not concern the command.
+    let readyz = async || {
+        let is_early = PROBES.fetch_add(1, Ordering::Relaxed) < 3;
+        let code = if is_early { ErrorCode::AccountsNotKnown } else { ErrorCode::NotReady };
+        let problem = json!({"type": code.kind(), "title": "", "status": 503});
+        let media_type = [(CONTENT_TYPE, "application/problem+json")];
+        (StatusCode::SERVICE_UNAVAILABLE, media_type, problem.to_string())
+    };
+    let routes =
+        Router::new().route("/cluster", get(status.to_string())).route("/readyz", get(readyz));
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let _server = JoinSet::from_iter([axum::serve(listener, routes).into_future()]);
+
+    until_joined(&Client::with_http(&url, None, http()).unwrap(), |_| true).await.unwrap();
+    assert_eq!(PROBES.load(Ordering::Relaxed), 4);
 }

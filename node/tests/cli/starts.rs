@@ -1,7 +1,6 @@
 //! Each command that looks for the node of this machine, with each way of starting that node.
 
 use std::fs::{self, Permissions};
-use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
@@ -10,7 +9,7 @@ use kvs_config::{POD_FILE, POD_LIVE_FILE};
 use kvs_system::config::PACKAGED_FILE;
 
 use super::growth::{invite, start};
-use crate::support::{Foreground, Machine, namespace, one_line, stdout, wait_until_ready};
+use crate::support::{Foreground, Machine, namespace, one_line, stdout};
 
 /// Starts a node whose configuration file exists.
 type Start = fn(&Machine) -> Option<Foreground>;
@@ -81,12 +80,10 @@ fn check(how: &str, file: &str, start_node: Start, commands: &[Commands]) {
     configure(&machine, file);
     let _node = start_node(&machine);
     let port = if machine.path("other").exists() { OTHER_PORT } else { FILE_PORT };
-    let address = SocketAddr::new(machine.address("own").ip(), port.parse().unwrap());
-    let (ip, peer_port) = (machine.ip("own"), (address.port() + 1_000).to_string());
+    let (ip, peer_port) = (machine.ip("own"), (port.parse::<u16>().unwrap() + 1_000).to_string());
     let filled =
         |text: &str| text.replace("IP", &ip).replace("PEER", &peer_port).replace("FILE", file);
     for (command, expected) in commands.concat() {
-        wait_until_ready(address);
         let mut run = machine.kvs([]);
         run.args(filled(command).split(' ')).write_stdin(&*invitation);
         let output = stdout(&run.assert().append_context("started", how.to_owned()).success());

@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Lines, PipeWriter, Read as _, Write as _};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Stdio};
 use std::sync::Mutex;
@@ -399,19 +399,6 @@ pub(crate) fn closed_pipe() -> PipeWriter {
     // A child that another test is just starting has a copy of the reader until it runs its program.
     wait::block_until("the pipe is closed", || writer.write(b"\n").is_err());
     writer
-}
-
-/// Waits until the readiness probe at this address succeeds. A command that restarts a node, such as `kvs edge leave`,
-/// may end before that.
-pub(crate) fn wait_until_ready(address: SocketAddr) {
-    wait::block_until(&format!("{address} is ready"), || {
-        let (mut stream, mut response) = (TcpStream::connect(address)?, String::new());
-        stream.set_read_timeout(Some(DEADLINE))?;
-        write!(stream, "GET /readyz HTTP/1.0\r\nhost: {address}\r\n\r\n")?;
-        stream.read_to_string(&mut response)?;
-        let is_ready = response.split(' ').nth(1) == Some("200");
-        if is_ready { Ok(()) } else { Err(std::io::Error::other(response)) }
-    });
 }
 
 pub(crate) fn stdout(assert: &Assert) -> String {

@@ -24,7 +24,7 @@ pub(crate) use kvs_testing::seed::{self, Seed};
 pub(crate) use kvs_testing::wait::{self, DEADLINE};
 pub(crate) use machine::{
     Foreground, LOCALHOST, Machine, NO_AUTH, OneNode, closed_pipe, one_line, stderr, stdout,
-    terminal, text, wait_until_ready,
+    terminal, text,
 };
 pub(crate) use network::{Network, PartitionedSite};
 pub(crate) use process::Process;

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
-use kvs_client::Client;
+use http::Method;
 use kvs_client::full::{ClusterStatus, PeerStatus, Phase};
+use kvs_client::{Client, ErrorCode};
 use kvs_system::time::monotonic;
+use serde::de::IgnoredAny;
 
 use super::POLL_INTERVAL;
 use super::status::{founded_apart, own_phase};
@@ -27,6 +29,7 @@ pub async fn until_joined(
                 if status.phase() == Phase::Serving
                     && status.peers.iter().any(PeerStatus::is_joined) =>
             {
+                until_accounts_are_loaded(client).await?;
                 return Ok(status);
             }
             Ok(ClusterStatus { waiting: Some(waiting), .. }) => format!("waiting for {waiting}"),
@@ -54,6 +57,23 @@ pub async fn until_joined(
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// A node that has restarted accepts tokens only a moment after it has synced, and the next command of a script must not fall
+/// into that gap. Other reasons why it is not ready may last, and do not concern the command.
+#[doc(hidden)]
+pub async fn until_accounts_are_loaded(client: &Client) -> CommandResult {
+    let deadline = monotonic() + PROGRESS_TIMEOUT;
+    let probe = async || client.call_route::<IgnoredAny>(Method::GET, "readyz", &()).await;
+    while probe().await.is_err_and(|error| error.code() == Some(ErrorCode::AccountsNotKnown)) {
+        if monotonic() > deadline {
+            return Err(Failure::new(
+                "the node has restarted, but accepts no tokens yet; see its log",
+            ));
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    Ok(())
 }
 
 pub fn check_not_apart(status: &ClusterStatus) -> CommandResult {

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use kvs_cli::cluster::file::protect_redirected_output;
+use kvs_cli::cluster::joining::until_accounts_are_loaded;
 use kvs_cli::local_nodes::LocalNodes;
 use kvs_cli::{CommandResult, Failure, output};
 use kvs_client::cluster_file::Invitation;
@@ -173,7 +174,8 @@ async fn own_address(client: &Client) -> Result<Option<IpAddr>, Failure> {
 /// Restarts the node, and waits until it serves as a member at this address.
 async fn restart(client: &Client, address: IpAddr, site: Option<&SiteName>) -> CommandResult {
     client.restart().await?;
-    super::until_restarted(async || serves_at(client, address, site).await).await
+    super::until_restarted(async || serves_at(client, address, site).await).await?;
+    until_accounts_are_loaded(client).await
 }
 
 async fn serves_at(client: &Client, address: IpAddr, site: Option<&SiteName>) -> bool {

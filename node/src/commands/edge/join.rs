@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 use futures_util::future::OptionFuture;
+use kvs_cli::cluster::joining::until_accounts_are_loaded;
 use kvs_cli::config::edit;
 use kvs_cli::remote::Remote;
 use kvs_cli::{CommandResult, Failure, format, output, terminal};
@@ -213,6 +214,7 @@ async fn until_copied(client: &Client, invitation: &Invitation, began: u64) -> C
         // At first, the node shows the errors from before its restart.
         let has_failed = has_cause && status.last_contact > Some(began);
         if is_mirrored && is_settled && (status.error.is_none() || has_failed) {
+            until_accounts_are_loaded(client).await?;
             return status::print(&status);
         }
         if last
@@ -268,6 +270,7 @@ impl Leave {
                 leave().await.err().is_none_or(|error| error.status() == Some(404))
             })
             .await?;
+            until_accounts_are_loaded(&client).await?;
         }
         output::line(
             "this node has left its hub, and keeps all keys; other nodes of this store mirror until they leave too",
