@@ -119,8 +119,15 @@ test-system: ## run the tests that need root or a server: partitions, full disks
 	@scripts/setup system
 	@node/tests/power/selftest
 	@e2e/kubernetes/docker-test
-	@source scripts/lib.bash; use_sops; use_helm4; last=$$(scripts/released-program); older=$$(scripts/released-program 0.2); \
-	  KVS_RELEASED=$$last KVS_RELEASED_0_2=$$older e2e/interop/with-s3 moto $(TEST) --no-fail-fast --tests -- --ignored
+	@source scripts/lib.bash; use_sops; use_helm4; program=$$(scripts/released-program); \
+	  KVS_RELEASED=$$program e2e/interop/with-s3 moto $(TEST) --no-fail-fast --tests -- --ignored --skip release_0_2 --skip release_0_3
+
+test-older: ## test with nodes, hubs and edges of releases 0.2 and 0.3
+	@scripts/setup system
+	@source scripts/lib.bash; use_sops; second=$$(scripts/released-program 0.2); third=$$(scripts/released-program 0.3); \
+	  KVS_RELEASED_0_2=$$second KVS_RELEASED_0_3=$$third $(TEST) --test processes -- --ignored release_0_2 release_0_3
+
+test-linking: setup ## link the node statically with GNU ld, and with only one allocator
 	@e2e/interop/gnu-ld
 	@e2e/interop/one-allocator
 
@@ -133,13 +140,15 @@ test-docs: ## build the manual's site, and run its commands and example programs
 test-clients: setup ## test the client libraries against real nodes, through a proxy that injects faults
 	@scripts/clients test
 
-test-packages: ## install the client libraries from their packages and from Git, and run their examples and the tests of earlier releases
+test-packages: ## install the client libraries from their packages and from Git, and run the tests, libraries and manual of earlier releases
 	@scripts/setup browser
 	@scripts/clients install
 	@scripts/clients released
+	@scripts/clients last-release
+	@scripts/released-manual
 	@scripts/python-versions
 
-test-interfaces: ## compare the public interfaces of the libraries with those of the last release
+test-interfaces: ## compare the public interfaces of all libraries and crates with those that were released
 	@scripts/setup build libraries
 	@scripts/interfaces
 
@@ -206,7 +215,7 @@ e2e-install: release ## install on a bare Debian from source, and with the chart
 	@e2e/interop/bare-debian
 	@e2e/kubernetes/chart-test
 
-soak: ## run simulations, crash tests and fuzzing with new seeds: make soak MINUTES=60
+soak: ## run simulations, property tests, crash tests and fuzzing with new seeds: make soak MINUTES=60
 	@scripts/setup system
 	@scripts/soak $(MINUTES)
 
