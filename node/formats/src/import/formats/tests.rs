@@ -657,7 +657,12 @@ proptest! {
         let kind = if is_json { "" } else { "text " };
         let expected = Some(format!("{kind}{}", String::from_utf8_lossy(untyped.as_bytes())));
         let quoted = value.replace('"', "\"\"");
-        prop_assert_eq!(&one("a.csv", format!("key,value\nk,\"{quoted}\"\n")), &expected);
+        // In a table, `0,5` gets a notice and `1.200` is refused as ambiguous. The tests of numbers cover those rules.
+        let may_have_notation = value.contains(['.', ',', '\''])
+            && value.chars().all(|c| c.is_ascii_digit() || "-.,'".contains(c));
+        if !may_have_notation {
+            prop_assert_eq!(&one("a.csv", format!("key,value\nk,\"{quoted}\"\n")), &expected);
+        }
         let escaped = value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
         prop_assert_eq!(&one(".env", format!("K=\"{escaped}\"\n")), &expected);
         let units = value.encode_utf16().map(|unit| format!("\\u{unit:04x}"));
