@@ -160,7 +160,6 @@ demo: ## import, list, export and compare every record of Debian's iso-codes
 	@scripts/setup interop
 	@e2e/interop/iso-codes/run
 
-# Schemathesis has a fixed seed here, so that a commit always has the same result.
 test-interop: demo ## test with Consul's clients, four proxies, a second S3 server, systemd and Schemathesis
 	@e2e/interop/consul/run
 	@e2e/interop/walkthrough examples/spring/README.md
@@ -168,7 +167,7 @@ test-interop: demo ## test with Consul's clients, four proxies, a second S3 serv
 	@scripts/clients proxies
 	@e2e/interop/with-s3 versitygw $(TEST) --tests backup_s3 -- --ignored
 	@e2e/interop/systemd
-	@SEED=1 e2e/interop/schemathesis/run
+	@e2e/interop/schemathesis/run
 
 fuzzers: setup
 	@node/fuzz/run build
