@@ -4252,7 +4252,7 @@ spec:
     subresources:
       status: {}
 ---
-# The rest is rendered from charts/kvs-operator. Checksum: 6f28e9d03c7c5f63
+# The rest is rendered from charts/kvs-operator. Checksum: 2419181972d11235
 apiVersion: v1
 kind: Namespace
 metadata:
