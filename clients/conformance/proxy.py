@@ -20,6 +20,10 @@ class Proxy:
         self.faults = []
         # The requests about keys, and the statuses of the node's responses.
         self.requests, self.statuses = [], []
+        # The paths of all requests.
+        self.paths = []
+        # The bodies and headers of the answers to roll calls, and the faults that each handle one of them.
+        self.answers, self.answer_faults = [], []
         # These are added to each response.
         self.headers = {}
         # The tokens that replace that of the client, by node.
@@ -76,6 +80,11 @@ class Exchange(BaseHTTPRequestHandler):
         # A client that uses this as its HTTP_PROXY names the server too.
         self.path = re.sub("^http://[^/]+", "", self.path)
         self.body, handle = self.rfile.read(int(self.headers.get("content-length", 0))), Exchange.forward
+        self.server.paths.append(self.path)
+        if self.path == "/api/instances":
+            with self.server.lock:
+                handle = self.server.answer_faults.pop(0) if self.server.answer_faults else handle
+                self.server.answers.append((json.loads(self.body), self.headers))
         if self.path.startswith("/kv/"):
             with self.server.lock:
                 self.server.requests.append((self.command, self.headers))

@@ -1,0 +1,53 @@
+"""Roll calls at a real node."""
+
+import json
+from typing import Any
+
+from cluster import eventually
+from proxy import Proxy
+
+Json = dict[str, Any]
+
+
+class RollCalls:
+    """Asks the instances of a prefix. Reading their answers at the proxy saves the wait for the tallies."""
+
+    def __init__(self, proxy: Proxy, prefix: str) -> None:
+        self.proxy, self.path = proxy, f"/kv/{prefix}/_roll-calls"
+
+    def start(self) -> str:
+        """Returns the id of a new roll call."""
+        responses = []
+
+        def is_admitted() -> bool:
+            responses.append(self.proxy.node.request("POST", self.path, "{}"))
+            return responses[-1][0] not in (429, 503)
+
+        eventually(is_admitted)
+        status, text = responses[-1]
+        assert status == 201, text
+        return json.loads(text)["id"]
+
+    def answers(self, call: str | None) -> list[Json]:
+        """The instances that have answered a roll call so far. Failed starts have the id None."""
+        return [row for body, _ in self.proxy.answers if body.get("call") == call for row in body["instances"]]
+
+    def ask(self) -> Json:
+        """Returns the answer of the only instance to a new roll call."""
+        call = self.start()
+        eventually(lambda: len(self.answers(call)), 1)
+        return self.answers(call)[0]
+
+    def state(self) -> Json:
+        """Asks until the instance is not busy, and returns the fields of the answer that describe its state."""
+        answers = []
+        eventually(lambda: answers.append(self.ask()) or answers[-1]["state"] != "busy")
+        return {name: value for name, value in answers[-1].items() if name not in ("name", "prefixes", "uptime", "age")}
+
+    def tally(self) -> Json:
+        """Holds a roll call until it is complete, and returns what the nodes have counted for the user `app`."""
+        path, results = f"{self.path}?id={self.start()}", []
+        eventually(
+            lambda: results.append(json.loads(self.proxy.node.request("GET", path)[1])) or results[-1]["complete"]
+        )
+        return results[-1]["users"]["app"]
