@@ -71,15 +71,24 @@ class Driver:
     def __init__(self):
         self.changed, self.calls, self.released = queue.Queue(), [], threading.Event()
         self.released.set()
+        self.throws = False
 
     def on_names(self, live, names):
         self.calls.append({"names": names, "values": values_of(live)})
         self.changed.put(names)
-        self.released.wait()
+        self.end_call()
 
     def on_value(self, value):
         self.calls.append({"value": value})
+        self.end_call()
+
+    def end_call(self):
         self.released.wait()
+        if self.throws:
+            raise RuntimeError("the callback was told to throw")
+
+    def present(self):
+        return self.last.snapshot() if isinstance(self.last, kvs.Live) else self.last.value
 
     def outcome(self, command):
         op, arguments = parse(command)
@@ -125,14 +134,16 @@ class Driver:
                 return self.run_copy(op, key, **options)
         return None
 
-    def run_copy(self, op, key, cache=None, defaults=None, untyped=False, values=None):
+    def run_copy(self, op, key, cache=None, defaults=None, untyped=False, values=None, outdated=False, on=False):
         options = {"cache_file": cache, "defaults": defaults}
         match op:
             case "live":
                 self.live = self.last = self.source.live(key, on_change=self.on_names, **options)
+                self.first = self.present()
             case "bind":
                 kind = None if untyped else Settings
                 self.bound = self.last = self.source.bind(key, kind, on_change=self.on_value, **options)
+                self.first = self.present()
             case "changed":
                 return self.changed.get()
             case "calls":
@@ -148,6 +159,10 @@ class Driver:
                 self.released.clear()
             case "release":
                 self.released.set()
+            case "throw":
+                self.throws = on
+            case "refuse":
+                self.last.refuse(self.first if outdated else self.present())
             case "close":
                 self.last.close()
             case "fake":

@@ -22,8 +22,38 @@ def test_each_distinct_failure_is_logged_once(caplog):
     config = store.bind("shop", dict[str, int])
     for values in {"shop/a": "x"}, {"shop/a": "y"}, {"shop/a": 1, "shop/b": "x"}, {"shop/b": 2}:
         store.update(values)
-    assert [message.split()[4] for message in caplog.messages] == ["shop/a", "shop/b"]
+    *failures, end = caplog.messages
+    assert ([message.split()[4] for message in failures], "is valid again" in end) == (["shop/a", "shop/b"], True)
     assert (config.value, config.error, config.age) == ({"a": 1, "b": 2}, None, 0)
+
+
+def test_a_binding_logs_one_refusal_of_its_present_value(caplog: pytest.LogCaptureFixture) -> None:
+    store = kvs.FakeStore({"shop/a": 1})
+    config = store.bind("shop")
+    config.refuse(dict(config.value))
+    assert caplog.messages == []
+    config.refuse(config.value)
+    config.refuse(config.value)
+    assert (caplog.messages, config.error) == (["the application refuses the present values of 'shop'"], None)
+
+
+def test_a_snapshot_can_be_refused_after_it_was_modified_or_copied(caplog: pytest.LogCaptureFixture) -> None:
+    def on_change(live: kvs.Live, _: list[str]) -> None:
+        if live["a"] == 3:
+            store.put("shop/a", 4)
+            live.refuse(live.snapshot())
+
+    store = kvs.FakeStore({"shop/a": 1})
+    live = store.live("shop", on_change=on_change)
+    snapshot = live.snapshot()
+    snapshot.clear()
+    live.refuse(snapshot)
+    store.put("shop/a", 2)
+    live.refuse(snapshot)
+    assert (type(snapshot), len(caplog.messages)) == (dict, 1)
+    live.refuse(dict(live))
+    store.put("shop/a", 3)
+    assert len(caplog.messages) == 2
 
 
 def test_a_copy_stands_still_for_its_callback_which_may_change_the_store():

@@ -8,7 +8,7 @@ from typing import Any, Generic, NamedTuple, TypeVar, cast
 
 from . import _document
 from ._cache import State
-from ._copy import Copy, Handle
+from ._copy import CACHE_FILE, DEFAULTS, Copy, Handle
 from ._equality import is_unchanged
 from ._errors import InvalidConfigError, KvsError, log
 from ._fork import guard
@@ -22,6 +22,11 @@ T_co = TypeVar("T_co", covariant=True)
 
 # A validation that takes more seconds is reported.
 MAX_VALIDATION = 10
+_WHAT_STAYS = {
+    None: "the last valid value from the store stays in use",
+    CACHE_FILE: "the value from its cache file stays in use",
+    DEFAULTS: "its defaults stay in use",
+}
 
 
 class Valid(NamedTuple):
@@ -36,9 +41,11 @@ class Binding(Copy):
         super().__init__(io, key, cache_file)
         self._schema = Schema(Any if annotation is None else annotation)
         self._defaults = None if defaults is None else _document.of_defaults(defaults)
+        self.content.notes_deletes = defaults is not None
         self.on_change: Callable[[Any], object] | None = None
         self.owner: object = None
         self.valid: Valid | None = None
+        self._fallback: str | None = None
         # The values of the last callback that has begun, and of the last one that has returned.
         self._notifying: Valid | None = None
         self._notified: Valid | None = None
@@ -55,7 +62,19 @@ class Binding(Copy):
         self._notifier = Worker(lambda: self.on_change and self.valid is not self._notified, self._notify)
 
     def error(self) -> KvsError | None:
+        if isinstance(self._invalid, InvalidConfigError) and not self.io.is_cancelled:
+            return self._invalid
         return self.outage or self._invalid or self._ended_outage
+
+    def lag(self) -> KvsError | None:
+        return self.outage or self._ended_outage
+
+    def fallback(self) -> str | None:
+        return self._fallback
+
+    def is_busy(self) -> bool:
+        is_converting = self.content.has_news or self._converting_since is not None
+        return is_converting or bool(self.on_change and self.valid is not self._notified)
 
     def current_at(self) -> float:
         if self._stale_since is not None:
@@ -73,14 +92,16 @@ class Binding(Copy):
         if is_loaded and not is_emptied:
             await self._convert()
         if not self.valid and self._restored:
-            await self._fall_back("the cache file does not suffice", self._restored)
+            await self._fall_back(CACHE_FILE, "the cache file does not suffice", self._restored)
             if not self.valid:
                 self.content.give_up_file()
         # Whether the empty content is an error depends on whether the file is valid.
         if is_emptied:
             await self._convert()
         if not self.valid and self._defaults is not None:
-            await self._fall_back("the defaults do not suffice", State(0, [], -math.inf))
+            await self._fall_back(DEFAULTS, "the defaults do not suffice", State(0, [], -math.inf))
+        if self._invalid:
+            self._log_refusal(self._invalid)
         if not self.valid and self._invalid:
             raise self._invalid
         if self.valid:
@@ -95,11 +116,11 @@ class Binding(Copy):
         if (since := self._converting_since) and monotonic() - since > MAX_VALIDATION:
             self._reject(KvsError(f"the validation of {self.content.prefix!r} has not returned"), since)
 
-    def recover(self) -> None:
+    def recover(self) -> bool:
         with guard():
             if self.content.has_news or self._converting_since:
                 self._ended_outage = self.outage or self._ended_outage
-            super().recover()
+            return super().recover()
 
     def after_fork(self) -> None:
         super().after_fork()
@@ -114,26 +135,35 @@ class Binding(Copy):
             ended_outage, is_emptied = self._ended_outage, self.content.is_emptied
             self.content.take_changed()
         outcome = (
-            InvalidConfigError(f"the configuration {self.content.prefix!r} has had no keys since a reset")
+            InvalidConfigError(
+                f"the configuration {self.content.prefix!r} has had no keys since a reset", _place=self.content.prefix
+            )
             if is_emptied
             else await self.io.offload(partial(self._validated, state))
         )
         if isinstance(outcome, KvsError):
             self._reject(outcome, since)
+        ends_refusal = False
         with guard():
             if self._converting_since == since:
                 if isinstance(outcome, Valid):
+                    ends_refusal = is_loaded and bool(self._invalid)
+                    self._fallback = None if is_loaded else CACHE_FILE
                     self.valid, self._invalid, self._stale_since = outcome, None, None
                     self._last_valid = state if is_loaded else self._last_valid
                 self._converting_since = None
                 if self._ended_outage is ended_outage or not self.content.has_news:
                     self._ended_outage = None
+        if ends_refusal:
+            log.warning(
+                "the configuration at %r is valid again, and the values from the store are in use", self.content.prefix
+            )
         self.advance()
 
-    async def _fall_back(self, remark: str, state: State) -> None:
+    async def _fall_back(self, fallback: str, remark: str, state: State) -> None:
         outcome = await self.io.offload(partial(self._validated, state))
         if isinstance(outcome, Valid):
-            self.valid, self._stale_since = outcome, state.current_at
+            self.valid, self._fallback, self._stale_since = outcome, fallback, state.current_at
         else:
             self.remarks[remark] = f"{remark}: {outcome}"
 
@@ -158,7 +188,12 @@ class Binding(Copy):
             if self._converting_since != since or str(error) == str(self._invalid):
                 return
             self._invalid = error
-        log.warning("%s", error)
+        # During the start, it is not known yet what will be in use.
+        if self.is_in_use or not isinstance(error, InvalidConfigError):
+            self._log_refusal(error)
+
+    def _log_refusal(self, error: KvsError) -> None:
+        log.warning("%s%s", error, f"; {_WHAT_STAYS[self._fallback]}" if self.valid else "")
 
     async def _notify(self) -> None:
         if (valid := self.valid) and self.on_change:
@@ -171,6 +206,9 @@ class Binding(Copy):
 
     def _has_waiting_call(self) -> bool:
         return self.valid is not self._notifying
+
+    def _edition(self) -> object:
+        return self.valid
 
     def _state(self) -> State:
         content = self.content
@@ -191,6 +229,14 @@ class _Value(Handle[Binding], Generic[T_co]):
         """The last valid value. It is the same object until the next change and is shared, so do not modify it."""
         self._copy.await_resumption()
         return cast("T_co", cast("Valid", self._copy.valid).value)
+
+    def refuse(self, value: object) -> None:
+        """Tells roll calls that the application cannot use this value, until there is another one.
+
+        It changes neither the value nor `error`, and does nothing unless the argument is the present value itself.
+        """
+        if (valid := self._copy.valid) and valid.value is value:
+            self._copy.refuse(valid)
 
 
 class Bound(_Value[T_co]):

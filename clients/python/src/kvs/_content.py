@@ -32,6 +32,12 @@ class Content:
         # This counts the publications. `changed` and `current_before` describe those since the last `take_changed`.
         self.version, self.changed, self.current_before = 0, set[str](), -math.inf
         self._taken_version, self._next_expiry = 0, math.inf
+        # This is another object after each change of a key below the prefix.
+        self.edition = object()
+        # For each publication that is still to be logged, the names that have disappeared in it.
+        self.disappeared: list[list[str]] = []
+        # Whether that includes deleted keys without a TTL.
+        self.notes_deletes = False
         # While this is set, it gets what each name had before its first change.
         self.earlier: Changes | None = None
         # The names in the cache file, and the Unix milliseconds at which that was current.
@@ -60,6 +66,8 @@ class Content:
     def start_loading(self) -> None:
         """What is collected from now on will replace the entries."""
         self.pending: Changes = {}
+        # The pending names that a reload has omitted.
+        self._hidden = set[str]()
         self.is_loading = True
 
     def discard_load(self, lacks: Span) -> None:
@@ -78,19 +86,25 @@ class Content:
             if entry and name not in listed and not (lacks and lacks[0] <= entry.timestamp <= lacks[1])
         }
         self.pending |= dict.fromkeys(hidden)
+        self._hidden.update(hidden)
         return list(hidden.values())
 
     def collect(self, key: str, entry: Entry | None) -> None:
         self.pending[self.name(key)] = entry
+        self._hidden.discard(self.name(key))
         if self._known is not None and not self.is_loading:
             self._known.add(self.name(key))
 
     def publish(self, cursor: str = "", *, is_continuous: bool = False) -> None:
         changes, was_loading = self.pending, self.is_loading
         if was_loading:
+            self._hidden = self.entries.keys() - changes.keys()
             changes, self._known = dict.fromkeys(self.entries) | changes, None
         with guard():
             replaces_values = was_loading and (self.is_loaded or self._protects_file) and bool(self.entries)
+            if names := [name for name, entry in changes.items() if not entry and self._disappears(name)]:
+                self.disappeared.append(names)
+            self._hidden.clear()
             self._apply(changes, always=was_loading or not self.is_loaded)
             self.is_emptied = (self.is_emptied or (replaces_values and not is_continuous)) and not self.entries
             self.pending, self.is_loading, self.is_loaded, self.cursor = {}, False, True, cursor
@@ -135,6 +149,13 @@ class Content:
     def name(self, key: str) -> str:
         return OWN if key == self.prefix else key.removeprefix(f"{self.prefix}/")
 
+    def _disappears(self, name: str) -> bool:
+        if not (entry := self.entries.get(name)):
+            return False
+        if name in self._hidden:
+            return not entry.expires or entry.expires > self._now()
+        return self.notes_deletes and not entry.expires
+
     def _now(self) -> float:
         return time.time() * 1000 if self._epoch is None else self._epoch + monotonic() * 1000
 
@@ -150,6 +171,8 @@ class Content:
                 self.entries[name], self._next_expiry = new, min(self._next_expiry, new.expires or math.inf)
             elif old:
                 del self.entries[name]
+        if len(names) > (OWN in names):
+            self.edition = object()
         if names or always:
             self.current_before = self.current_before if self.has_news else self.current_at
             self.changed |= names

@@ -17,6 +17,7 @@ from ._fork import guard
 from ._io import ClosedError, Io, run
 from ._request import prefix_of
 from ._resumption import Resumption
+from ._secrets import shown_key
 from ._setting import File
 from ._worker import Worker
 
@@ -27,6 +28,7 @@ _MAX_AGE = 3
 # A callback that takes longer is logged, once a change waits for it.
 _SLOW_CALLBACK_SECONDS = 10
 CANNOT_AWAIT = "on_change is asynchronous, but only an AsyncClient or an AsyncFakeStore awaits it"
+CACHE_FILE, DEFAULTS = "its cache file", "its defaults"
 
 
 class Copy(ABC):
@@ -45,6 +47,9 @@ class Copy(ABC):
         self.resumption = Resumption()
         # When the running callback becomes a reason for a warning.
         self._call_overdue_at = math.inf
+        # The edition that the application has refused, and whether the last callback has failed.
+        self._refused: object = None
+        self._has_call_failed = False
         self._saver = Worker(lambda: self.cache and self.cache.is_due(), self._save)
         self._checker = Worker(lambda: self.cache and self.cache.needs_check() and self._is_current(), self._check)
 
@@ -62,8 +67,27 @@ class Copy(ABC):
     def _has_waiting_call(self) -> bool:
         """Whether there is a change that the running callback has not got."""
 
+    @abstractmethod
+    def _edition(self) -> object:
+        """The same object until the application gets other values."""
+
+    @abstractmethod
+    def is_busy(self) -> bool:
+        """Whether a change is still on its way to the application, or a callback is running."""
+
+    def is_refused(self) -> bool:
+        return self._has_call_failed or self._refused is self._edition()
+
     def error(self) -> KvsError | None:
+        return self.lag()
+
+    def lag(self) -> KvsError | None:
+        """Why the application may lack changes of the store, whether they are valid or not."""
         return self.outage
+
+    def fallback(self) -> str | None:
+        """What the application has instead of the store's content."""
+        return None if self.content.is_loaded else CACHE_FILE if self.is_restored else DEFAULTS
 
     def current_at(self) -> float:
         return self.content.current_at
@@ -86,6 +110,9 @@ class Copy(ABC):
         with guard():
             if is_overdue := monotonic() > self._call_overdue_at and self._has_waiting_call():
                 self._call_overdue_at = math.inf
+            disappeared, self.content.disappeared = self.content.disappeared, []
+        for names in disappeared:
+            self._log_disappearance(names)
         if is_overdue:
             log.warning("on_change of %r has not returned, so later changes wait for their call", self.content.prefix)
 
@@ -100,11 +127,28 @@ class Copy(ABC):
         if is_new:
             log.warning("the live copy of %r is not current: %s", self.content.prefix, error)
 
-    def recover(self) -> None:
+    def recover(self) -> bool:
+        """Returns whether that ends an outage which was logged."""
         with guard():
-            if not self.io.is_cancelled:
-                self.outage = None
-                self._logged_kinds.clear()
+            if self.io.is_cancelled:
+                return False
+            was_logged, self.outage, self._logged_kinds = bool(self._logged_kinds), None, set()
+        return was_logged
+
+    def log_start(self) -> None:
+        with guard():
+            prefix, fallback, count = self.content.prefix, self.fallback(), len(self.content.entries)
+        if fallback:
+            log.warning("the live copy of %r starts with %s", prefix, fallback)
+        else:
+            log.info("the live copy of %r uses %d keys from the store", prefix, count)
+
+    def refuse(self, edition: object) -> None:
+        with guard():
+            if edition is not self._edition() or edition is self._refused:
+                return
+            self._refused = edition
+        log.warning("the application refuses the present values of %r", self.content.prefix)
 
     def stop(self, cause: str = "", level: int = logging.WARNING) -> None:
         """Ends the updates without waiting. Only an explicit close has no cause, and is not logged."""
@@ -147,25 +191,32 @@ class Copy(ABC):
             reconnecting, deadline = reconnection[0], min(reconnection[1], monotonic() + _RESUMPTION_SECONDS)
             self._reconnection = reconnecting, deadline
             with suppress(ClosedError):
-                run(self.io.until(lambda: self.error() is not reconnecting, deadline))
+                run(self.io.until(lambda: self.lag() is not reconnecting, deadline))
             self._reconnection = None
 
     async def _call(self, callback: Callable[[], object]) -> None:
         self.resumption.note_callback()
         self._call_overdue_at = monotonic() + _SLOW_CALLBACK_SECONDS
+        has_failed = True
         try:
             if not inspect.isawaitable(result := callback()):
-                return
-            if self.io.is_blocking:
+                has_failed = False
+            elif self.io.is_blocking:
                 log.error(CANNOT_AWAIT)
                 if inspect.iscoroutine(result):
                     result.close()
             else:
                 await result
+                has_failed = False
         except Exception:
             log.exception("on_change has failed")
         finally:
-            self._call_overdue_at = math.inf
+            self._call_overdue_at, self._has_call_failed = math.inf, has_failed
+
+    def _log_disappearance(self, names: list[str]) -> None:
+        prefix, more = self.content.prefix, f" with {len(names) - 1} more" if len(names) > 1 else ""
+        causes = "it was deleted, or this user may no longer read it"
+        log.warning("the key %r has disappeared from %r%s; %s", shown_key(prefix, min(names)), prefix, more, causes)
 
     def _is_current(self) -> bool:
         return not self.error() and monotonic() - self.current_at() < _MAX_AGE

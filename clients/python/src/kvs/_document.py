@@ -3,7 +3,7 @@
 import contextlib
 import dataclasses
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Container, Iterator, Mapping
 from copy import deepcopy
 from enum import Enum
 from itertools import zip_longest
@@ -11,8 +11,7 @@ from typing import Any
 
 from . import _json
 from ._errors import InvalidConfigError
-
-Path = tuple[object, ...]
+from ._secrets import SECRETS, Path, root_of, shown
 
 _MAX_MESSAGE = 300
 
@@ -44,7 +43,10 @@ class Bare:
 
 
 class MismatchError(Exception):
-    """A place in a document is invalid. `problem` continues a sentence about it, and has no stored value."""
+    """A place in a document is invalid.
+
+    `path` begins with the bound key. `problem` continues a sentence about the place, and has no stored value.
+    """
 
     def __init__(self, path: Path, problem: str) -> None:
         self.path, self.problem = path, problem
@@ -56,9 +58,10 @@ def reporting(key: str) -> Iterator[None]:
     try:
         yield
     except (MismatchError, RecursionError) as error:
-        mismatch = error if isinstance(error, MismatchError) else MismatchError((), "is nested too deeply")
-        place = "/".join(map(str, (key, *mismatch.path))).removeprefix("/") or "the root"
-        raise InvalidConfigError(f"the configuration is invalid: {place} {mismatch.problem}") from None
+        mismatch = error if isinstance(error, MismatchError) else MismatchError(root_of(key), "is nested too deeply")
+        place = shown(mismatch.path)
+        message = f"the configuration is invalid: {place or 'the root'} {mismatch.problem}"
+        raise InvalidConfigError(message, _place=place) from None
 
 
 def build(nodes: Mapping[str, object], defaults: object = None, *, parses_text: bool = False) -> object:
@@ -105,13 +108,25 @@ def is_same(one: Any, other: Any) -> bool:
     return bool(repr(one) == repr(other) if isinstance(one, float) else one == other)
 
 
-def without_values(message: str, node: object) -> str:
-    """Removes what the message of an application's check quotes from the document."""
-    quoted = {text for text in _spellings(node) if text and text in message}
+def without_values(message: str, node: object, path: Path, fields: Container[str]) -> str:
+    """Removes the values that the message of a check quotes from the node, and the secret names except `fields`."""
+    names = {text for name in _secret_names(node, SECRETS in path) if name not in fields for text in _spellings(name)}
+    masks = dict.fromkeys(names, "*") | dict.fromkeys(_spellings(node), "***")
+    quoted = {text for text in masks if text and text in message}
     for text in sorted(quoted, key=len, reverse=True):
         # A short value is likely to be a part of an innocent word.
-        message = re.sub(re.escape(text) if len(text) > 5 else rf"(?<!\w){re.escape(text)}(?!\w)", "***", message)
+        message = re.sub(re.escape(text) if len(text) > 5 else rf"(?<!\w){re.escape(text)}(?!\w)", masks[text], message)
     return message[:_MAX_MESSAGE]
+
+
+def _secret_names(node: object, is_secret: bool) -> Iterator[str]:
+    if isinstance(node := node.parsed() if isinstance(node, Text) else node, dict):
+        for name, member in node.items():
+            yield from [name] if is_secret else []
+            yield from _secret_names(member, is_secret or name == SECRETS)
+    elif isinstance(node, list):
+        for item in node:
+            yield from _secret_names(item, is_secret)
 
 
 def _spellings(node: object) -> Iterator[str]:

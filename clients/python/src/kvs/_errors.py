@@ -54,6 +54,13 @@ class UnacknowledgedError(KvsError):
 class InvalidConfigError(KvsError):
     """What is stored does not fit the type. The message names the key and the field."""
 
+    def __init__(
+        self, message: str, code: str = "", status: int = 0, request_id: str = "", *, _place: str = ""
+    ) -> None:
+        super().__init__(message, code, status, request_id)
+        # The key joined with the field, as the message has it.
+        self._place = _place
+
 
 class NetworkError(Exception):
     """The cause of a `KvsError` for an attempt that got no response."""

@@ -8,12 +8,13 @@ from time import monotonic
 
 from ._content import Span
 from ._copy import Copy
-from ._errors import KvsError, UnavailableError, log
+from ._errors import InvalidConfigError, KvsError, UnavailableError, log
 from ._fork import guard, register
 from ._io import ClosedError, Io
 from ._orders import Orders
 from ._position import Position
 from ._retry import Remedy, is_misrouted, remedy_for
+from ._roll_call import Respondent
 from ._stream import CUT_OFF, CaughtUp, Repeated, Reset, Settled, Stream, Update
 from ._transport import FIRST_PATIENCE, Transport
 from ._values import Change
@@ -24,6 +25,8 @@ _RELOAD_INTERVAL = 600
 _BEHIND_INTERVAL = 60
 # So long after a node has regained contact, its first content still has to cover the cache file.
 _CATCH_UP_SECONDS = 20
+# A reload that is due within so many seconds may change the answer to a roll call.
+_IMMINENT_SECONDS = 2
 _CATCHING_UP = "the node is catching up after it was cut off"
 _STALE = "the node is an edge that is not in sync with its hub"
 _LAGGING = "the copy lags behind the node, or may have only a part of a batch"
@@ -67,6 +70,7 @@ class Follower:
         orders = Orders(keeps_all_values=True)
         self._stream = Stream(transport, copy.io, copy.content.prefix, "start", orders, self._preferences)
         self._position = Position(copy.content)
+        self._transport, self._respondent = transport, Respondent(transport, copy)
         self._refusal: KvsError | None = None
         self._reload_at, self._reload_cursor = math.inf, ""
         # The names that a reload has listed so far, or None outside of one.
@@ -84,7 +88,7 @@ class Follower:
             await copy.io.until(lambda: self._content.is_loaded or self._refusal, began + seconds)
             if self._refusal and not is_misrouted(self._refusal):
                 raise self._refusal
-            if await copy.begin():
+            if await self._begin():
                 break
             if self._refusal:
                 raise self._refusal
@@ -95,9 +99,17 @@ class Follower:
         copy.report(
             KvsError("no node has delivered the content yet"), unless=lambda: self._content.is_loaded or copy.outage
         )
+        copy.log_start()
         await copy.flush()
         copy.is_in_use = True
         copy.advance()
+
+    async def _begin(self) -> bool:
+        try:
+            return await self.copy.begin()
+        except InvalidConfigError as error:
+            await self._respondent.report_failed_start(self._stream.url(), error)
+            raise
 
     def after_fork(self) -> Callable[[], None] | None:
         copy = self.copy
@@ -109,6 +121,8 @@ class Follower:
             return partial(copy.stop, "an event loop does not survive a fork", logging.INFO)
         copy.after_fork()
         self._stream = self._stream.successor(copy.io)
+        # The child is a new instance, with its own uptime and its own answers.
+        self._respondent = Respondent(self._transport, copy)
         if self._is_applying:
             self._start_over()
         return copy.resumption.schedule(copy.io, partial(self._read, copy.io, self._stream))
@@ -181,11 +195,15 @@ class Follower:
         is_served = self.copy.outage in (None, self._stale) or (is_cut_off and self._stream.is_open())
         return is_served and self._is_caught_up and not self._content.is_loading and monotonic() > self._reload_at
 
+    def _is_loading(self) -> bool:
+        is_imminent = self._reload_at <= monotonic() + _IMMINENT_SECONDS
+        return is_imminent or self._content.is_loading or not self._is_caught_up
+
     def _preferences(self) -> list[str]:
         strict = ["handling=strict"] if self.copy.is_strict or self._content.is_loaded else []
         cursor = self._content.cursor if self._position.is_from_file else self._reload_cursor
         reload = [f"reload={cursor}"] if cursor and self._stream.cursor == "start" else []
-        return ["settle=10", *strict, *reload]
+        return ["settle=10", *strict, *reload, "instance"]
 
     def _connected(self) -> None:
         self._has_settled = False
@@ -227,8 +245,9 @@ class Follower:
             # A load lists the metadata that exists, which is no change.
             case "metadata" | "rights" if self._is_caught_up or update == "rights":
                 self._reload_within(1)
-            case Settled(is_whole=True):
+            case Settled(is_whole=True, calls=calls):
                 self._settle()
+                self._respondent.answer(self._stream.url(), calls, is_loading=self._is_loading())
             case "heartbeat" if self._has_settled and (self._content.is_loading or not self._content.pending):
                 self._settle()
             case Settled():
@@ -295,15 +314,17 @@ class Follower:
             self.copy.report(self._stale, "stale")
         if content.is_loading and content.entries and not any(content.pending.values()):
             log.warning("the store has none of the values that the live copy of %r had", content.prefix)
+        ends_outage = False
         with guard():
             if cut_off_at is None:
                 self._publish()
                 content.current_at = monotonic() if stale_at is None else stale_at
-                if is_whole and stale_at is None:
-                    self.copy.recover()
+                ends_outage = is_whole and stale_at is None and self.copy.recover()
             else:
                 content.current_at = cut_off_at if content.is_loading else content.current_at
                 self._publish()
+        if ends_outage:
+            log.warning("the live copy of %r is current again", content.prefix)
 
     def _fail(self, error: KvsError) -> None:
         self._stream.leave(error)

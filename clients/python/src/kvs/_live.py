@@ -10,10 +10,12 @@ from . import _json
 from ._cache import State
 from ._content import OWN, Changes
 from ._copy import Copy, Handle
+from ._document import is_same
 from ._errors import log
 from ._fork import guard
 from ._io import Io, run
 from ._setting import File
+from ._values import Entry
 from ._worker import Worker
 
 # In a callback, this is the `Content.earlier` that takes its reads back to the beginning of the call.
@@ -29,6 +31,9 @@ class NamedCopy(Copy):
         self.on_change: Callable[[list[str]], object] | None = None
         self._notifier, self._notified_names = Worker(lambda: self.content.has_news, self._notify), set[str]()
         self._has_advised = False
+        # An edition, and the identities of its snapshots. A snapshot must stay a plain `dict` for serializers, so it
+        # cannot carry its edition. An older one that still exists has none of these identities.
+        self._snapshots: tuple[object, set[int]] = None, set()
 
     def value(self, name: str) -> Any:
         self.await_resumption()
@@ -38,10 +43,29 @@ class NamedCopy(Copy):
         return entry.value if entry and name != OWN else self._defaults[name]
 
     def all_values(self) -> dict[str, Any]:
-        self.await_resumption()
+        return self._read()[1]
+
+    def snapshot(self) -> dict[str, Any]:
+        edition, values = self._read()
+        snapshot = {name: _json.copy(value) for name, value in values.items()}
         with guard():
-            entries = self.content.entries | self._earlier()
-        return self._defaults | {name: entry.value for name, entry in entries.items() if entry and name != OWN}
+            if edition is self.content.edition:
+                if edition is not self._snapshots[0]:
+                    self._snapshots = edition, set()
+                self._snapshots[1].add(id(snapshot))
+        return snapshot
+
+    def refuse_snapshot(self, snapshot: Mapping[str, Any]) -> None:
+        """Recognizes both a snapshot that the application has modified, and a copy of one."""
+        given = dict(snapshot.items())
+        with guard():
+            edition, entries = self.content.edition, self.content.entries.copy()
+            is_known = self._snapshots[0] is edition and id(snapshot) in self._snapshots[1]
+        if is_known or is_same(given, self._values_of(entries)):
+            self.refuse(edition)
+
+    def is_busy(self) -> bool:
+        return bool(self.on_change) and (self.content.has_news or self.content.earlier is not None)
 
     def count(self) -> int:
         self.await_resumption()
@@ -82,6 +106,20 @@ class NamedCopy(Copy):
             self.content.version += 1
             self.content.earlier = None
 
+    def _edition(self) -> object:
+        return self.content.edition
+
+    def _read(self) -> tuple[object, dict[str, Any]]:
+        """The values that the caller sees, with their edition unless they are those of an earlier moment."""
+        self.await_resumption()
+        with guard():
+            earlier = self._earlier()
+            edition, entries = None if earlier else self.content.edition, self.content.entries | earlier
+        return edition, self._values_of(entries)
+
+    def _values_of(self, entries: Mapping[str, Entry | None]) -> dict[str, Any]:
+        return self._defaults | {name: entry.value for name, entry in entries.items() if entry and name != OWN}
+
     def _earlier(self) -> Changes:
         return pin if (pin := _pin.get()) and pin is self.content.earlier else {}
 
@@ -113,7 +151,14 @@ class NamedCopy(Copy):
 class View(Handle[NamedCopy], Mapping[str, Any]):
     def snapshot(self) -> dict[str, Any]:
         """All values at one moment."""
-        return {name: _json.copy(value) for name, value in self._copy.all_values().items()}
+        return self._copy.snapshot()
+
+    def refuse(self, snapshot: Mapping[str, Any]) -> None:
+        """Tells roll calls that the application cannot use these values, until the next change.
+
+        It changes neither the values nor `error`, and does nothing if the snapshot is outdated.
+        """
+        self._copy.refuse_snapshot(snapshot)
 
     def items(self) -> ItemsView[str, Any]:
         return self.snapshot().items()

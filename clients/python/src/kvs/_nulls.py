@@ -4,20 +4,21 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any
 
-from ._document import MismatchError, Path
+from ._document import MismatchError
 from ._scalars import Converter
+from ._secrets import Path
 
 
-def convert_over(defaults: object, document: object, convert: Converter) -> object:
-    """Converts a document that was built on the defaults."""
+def convert_over(defaults: object, document: object, convert: Converter, root: Path) -> object:
+    """Converts a document that was built on the defaults, and is stored at `root`."""
     nulls, removed, guessed = list(_nulls(defaults, document, ())), set[Path](), list[Path]()
     cause: MismatchError | None = None
     while True:
         try:
-            value = convert(_without(document, removed), ())
+            value = convert(_without(document, removed), root)
             break
         except MismatchError as mismatch:
-            place = _place(document, mismatch.path)
+            place = _place(document, mismatch.path[len(root) :])
             if not (suspects := [path for path in nulls if path[: len(place)] == place and path not in removed]):
                 raise cause or mismatch from None
             removed.update(suspects)
@@ -26,7 +27,7 @@ def convert_over(defaults: object, document: object, convert: Converter) -> obje
                 guessed, cause = guessed + suspects, cause or mismatch
     for path in guessed:
         with suppress(MismatchError):
-            value = convert(_without(document, removed - {path}), ())
+            value = convert(_without(document, removed - {path}), root)
             removed.remove(path)
     return value
 

@@ -2,11 +2,14 @@
 
 import contextlib
 import sys
+from collections.abc import Container
 from typing import Any
 
 from . import _json
-from ._document import Bare, MismatchError, Path, Text, plain, unwrapped, without_values
+from ._document import Bare, MismatchError, Text, plain, unwrapped, without_values
+from ._locations import fields_of, marked
 from ._scalars import Converter
+from ._secrets import Declared, Path, shown
 
 _MAX_ISSUES = 5
 # A string might resolve these kinds of issues.
@@ -40,17 +43,18 @@ def converter(annotation: Any) -> Converter | None:
             except pydantic.ValidationError as error:
                 issues = error.errors(include_url=False)
             except Exception as error:
-                raise failed_check(error, node, path) from None
+                raise failed_check(error, node, path, fields_of(annotation)) from None
             first_issues = first_issues or issues
             if not sum(_reinterpret(holder, issue) for issue in issues):
-                raise _mismatch([_original(issue, first_issues) for issue in issues], node, path)
+                raise _mismatch(annotation, [_original(issue, first_issues) for issue in issues], node, path)
 
     return convert
 
 
-def failed_check(error: Exception, node: object, path: Path) -> MismatchError:
+def failed_check(error: Exception, node: object, path: Path, fields: Container[str]) -> MismatchError:
     """For an exception of the application's own validation."""
-    return MismatchError(path, f"fails its check: {without_values(f'{type(error).__name__}: {error}', node)}")
+    message = without_values(f"{type(error).__name__}: {error}", node, path, fields)
+    return MismatchError(path, f"fails its check: {message}")
 
 
 def _containers_copied(node: object) -> object:
@@ -84,13 +88,18 @@ def _original(issue: Any, first_issues: list[Any]) -> Any:
     return next((first for first in first_issues if first["loc"] == issue["loc"]), issue)
 
 
-def _mismatch(issues: list[Any], node: object, path: Path) -> MismatchError:
-    first, *others = issues[:_MAX_ISSUES]
-    more = "".join(f"; {'/'.join(map(str, issue['loc']))}: {_message(issue, node)}" for issue in others)
-    return MismatchError((*path, *first["loc"]), f"is refused: {_message(first, node)}{more}")
+def _mismatch(model: type, issues: list[Any], node: object, path: Path) -> MismatchError:
+    def describe(issue: Any) -> tuple[Path, str]:
+        location = marked(model, issue)
+        fields = {*fields_of(model), *(name for name in location if isinstance(name, Declared))}
+        return (*path, *location), _message(issue, node, path, fields)
+
+    (first_place, first_message), *others = map(describe, issues[:_MAX_ISSUES])
+    more = "".join(f"; {shown(place, len(path))}: {message}" for place, message in others)
+    return MismatchError(first_place, f"is refused: {first_message}{more}")
 
 
-def _message(issue: Any, node: object) -> str:
+def _message(issue: Any, node: object, path: Path, fields: Container[str]) -> str:
     message: str = issue["msg"]
     # These name the limits of the type, and never the input.
     if issue["type"].startswith(("greater_than", "less_than", "string_too", "literal_error", "enum", "missing")):
@@ -98,4 +107,4 @@ def _message(issue: Any, node: object) -> str:
     # A parser quotes parts of its input, which cannot be recognised.
     if issue["type"].endswith("_parsing") and (detail := issue.get("ctx", {}).get("error")):
         message = message.removesuffix(f", {detail}")
-    return without_values(message, node)
+    return without_values(message, node, path, fields)

@@ -8,7 +8,8 @@ from enum import Enum
 from typing import Any
 
 from . import _json
-from ._document import Bare, MismatchError, Path, Text, plain
+from ._document import Bare, MismatchError, Text, plain
+from ._secrets import Path
 
 Converter = Callable[[Any, Path], Any]
 

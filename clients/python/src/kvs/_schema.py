@@ -9,8 +9,9 @@ from contextlib import suppress
 from typing import Annotated, Any, Final, Literal, NamedTuple, NotRequired, Required, Union, get_args, get_origin
 
 from . import _json, _nulls, _pydantic
-from ._document import MismatchError, Path, Text, reporting, unwrapped
+from ._document import MismatchError, Text, reporting, unwrapped
 from ._scalars import Converter, choice, parsed, scalar
+from ._secrets import Declared, Path, root_of
 
 _COLLECTIONS: dict[object, Callable[[list[Any]], object]] = {
     list: list,
@@ -34,7 +35,7 @@ class Schema:
     def convert(self, key: str, document: object, defaults: object = None) -> Any:
         """Raises an `InvalidConfigError`. The result shares nothing with the document that could be modified."""
         with reporting(key):
-            return _nulls.convert_over(defaults, document, self._convert)
+            return _nulls.convert_over(defaults, document, self._convert, root_of(key))
 
 
 class _Field(NamedTuple):
@@ -104,12 +105,16 @@ class _Compiler:
         def convert(node: object, path: Path) -> object:
             members = _object(node, path)
             if missing := [name for name, field in fields.items() if field.is_required and name not in members]:
-                raise MismatchError((*path, missing[0]), "is missing")
-            values = {name: each(members[name], (*path, name)) for name, each in converters.items() if name in members}
+                raise MismatchError((*path, Declared(missing[0])), "is missing")
+            values = {
+                name: each(members[name], (*path, Declared(name)))
+                for name, each in converters.items()
+                if name in members
+            }
             try:
                 return cls(**_json.copy(base) | values)
             except Exception as error:
-                raise _pydantic.failed_check(error, members, path) from None
+                raise _pydantic.failed_check(error, members, path, fields) from None
 
         return convert
 

@@ -56,6 +56,8 @@ class Settled:
 
     is_whole: bool
     now: float | None
+    calls: Sequence[str] = ()
+    """The ids of the open roll calls."""
 
 
 Update = Change | Repeated | Reset | CaughtUp | Settled | Literal["metadata", "rights", "heartbeat", "other"]
@@ -133,6 +135,10 @@ class Stream:
         servers = len(self._transport.urls)
         self._node, self._retry_at = (self._node + 1) % servers, monotonic() + backoff(self._failures, servers, error)
 
+    def url(self) -> str:
+        """The address of the stream's node, even if the list of servers has changed since it connected."""
+        return connection.url if (connection := self._connection) else self._transport.url(self._node)
+
     def is_open(self) -> bool:
         return self._connection is not None
 
@@ -188,7 +194,7 @@ class Stream:
                 return CaughtUp(lacks, _time_in(fields), fields.get("whole") is not False)
             case "settled":
                 fields = _json.loads(event.data)
-                return Settled(bool(fields["whole"]), _time_in(fields))
+                return Settled(bool(fields["whole"]), _time_in(fields), list(fields.get("calls") or ()))
             case "metadata" | "rights" as name:
                 return name
             case "cut-off":
