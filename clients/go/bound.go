@@ -12,6 +12,12 @@ import (
 
 var errSlowConversion = errors.New("kvs: a Validate or Unmarshal method of the configuration does not return")
 
+var whatStays = map[origin]string{
+	fromStore:    "the last valid value from the store stays in use",
+	fromCache:    "the value from its cache file stays in use",
+	fromDefaults: "its defaults stay in use",
+}
+
 // Bound is a value that follows a key and all keys below it. It is safe for concurrent use.
 type Bound[T any] struct {
 	value atomic.Pointer[T]
@@ -30,6 +36,12 @@ type Bound[T any] struct {
 	invalid error
 	// The value that the application knows, or nil before it knows one.
 	reported *T
+	// The last value that the application has refused, or nil.
+	refused *T
+	// Where the value is from.
+	origin origin
+	// Whether the log has a refusal of invalid content, but not yet its end.
+	isRefusalLogged bool
 }
 
 // Bind builds one document from a key and all keys below it, converts it to T, and keeps the result current until it is closed.
@@ -48,6 +60,9 @@ func Bind[T any](ctx context.Context, source Source, key string, options ...Live
 		return nil, err
 	}
 	if err := b.start(ctx, context.Background(), b.useFallback()); err != nil {
+		if errors.Is(err, ErrInvalidConfig) && b.reportFailedStart != nil {
+			b.reportFailedStart(ctx, err)
+		}
 		return nil, err
 	}
 	b.mu.Lock()
@@ -67,6 +82,7 @@ func newBound[T any](source Source, key string, options followOptions) (b *Bound
 	}
 	b.view, b.conversions.work, b.callbacks.work = b, b.convert, b.report
 	b.converter, err = newConverter[T](b.prefix, options.defaults)
+	b.warnsOfDeletes = b.converter.hasDefaults()
 	return b, err
 }
 
@@ -77,9 +93,9 @@ func (b *Bound[T]) useFallback() fallback {
 		result, err := b.converter.convert(saved.entries)
 		if err == nil {
 			b.restore(saved)
-			b.converted = result
+			b.converted, b.origin = result, fromCache
 			b.value.Store(result.value)
-			return fallback{isAvailable: true}
+			return fallback{origin: fromCache}
 		}
 		obstacle = b.cache.unusable(err)
 	}
@@ -90,9 +106,9 @@ func (b *Bound[T]) useFallback() fallback {
 	if err != nil {
 		return fallback{obstacle: errors.Join(obstacle, fmt.Errorf("the defaults do not suffice: %w", err))}
 	}
-	b.converted = result
+	b.converted, b.origin = result, fromDefaults
 	b.value.Store(result.value)
-	return fallback{isAvailable: true}
+	return fallback{origin: fromDefaults}
 }
 
 // Value returns the newest valid value, and the same pointer until the next change. The value is shared, and must not be modified.
@@ -106,11 +122,28 @@ func (b *Bound[T]) Age() time.Duration {
 	return age(b.currentAt())
 }
 
-// Err returns why the value is not current, or nil. It is [ErrInvalidConfig] if the store is in reach, but its content is invalid.
+// Err returns why the value is not current, or nil. It is [ErrInvalidConfig] if the newest content is invalid, even during an outage.
 func (b *Bound[T]) Err() error {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
+	if errors.Is(b.invalid, ErrInvalidConfig) && !b.isStopped() {
+		return b.invalid
+	}
 	return cmp.Or(b.status.failure(), b.invalid)
+}
+
+// Refuse reports that the application cannot use a value, so that a rollout that checks its instances is undone. The refusal
+// lasts until the next value, and affects neither [Bound.Value] nor [Bound.Err]. It does nothing if the value is outdated.
+func (b *Bound[T]) Refuse(value *T) {
+	b.mu.Lock()
+	isNew := value == b.value.Load() && value != b.refused
+	if isNew {
+		b.refused = value
+	}
+	b.mu.Unlock()
+	if isNew {
+		b.logRefused()
+	}
 }
 
 // Close stops the updates, and waits until the cache file is written. It does not wait for [OnValue], which may call it.
@@ -144,6 +177,15 @@ func (b *Bound[T]) record(_ map[string]Entry, previous status) {
 
 func (b *Bound[T]) isCurrent() bool { return b.Err() == nil && b.Age() < maxAge }
 
+func (b *Bound[T]) condition() condition {
+	// In this order no work is missed, since a conversion requests the callback before it ends.
+	isBusy := b.conversions.isBusy() || b.callbacks.isBusy()
+	b.mu.RLock()
+	defer b.mu.RUnlock()
+	isRefused := b.refused != nil && b.refused == b.value.Load()
+	return condition{isBusy: isBusy, invalid: b.invalid, isRefused: isRefused, currentAt: b.currentAt()}
+}
+
 func (b *Bound[T]) react() { b.conversions.wake() }
 
 func (b *Bound[T]) wait() {
@@ -165,7 +207,10 @@ func (b *Bound[T]) convert() {
 		err = fmt.Errorf("%w: %w", ErrInvalidConfig, err)
 		b.reject(err, version)
 	} else {
-		b.accept(result, entries, status, version)
+		if b.accept(result, entries, status, version) {
+			const format = "kvs: the configuration at %q is valid again, and the values from the store are in use"
+			b.log.Warn(fmt.Sprintf(format, b.prefix), "prefix", b.prefix)
+		}
 		b.cache.touch()
 		b.callbacks.wake()
 	}
@@ -176,22 +221,25 @@ func (b *Bound[T]) convert() {
 	}
 }
 
-func (b *Bound[T]) accept(result conversion[T], entries map[string]Entry, status status, version int) {
+// accept reports whether a refusal that the log has reported is over.
+func (b *Bound[T]) accept(result conversion[T], entries map[string]Entry, status status, version int) (endsRefusal bool) {
 	// Only conversions change the value, and they run one at a time.
 	isNew := b.value.Load() == nil || !result.isLike(b.converted)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.isStopped() {
-		return
+		return false
 	}
 	b.validVersion, b.valid.currentAt, b.invalid = version, status.currentAt, nil
 	if status.isLoaded {
 		b.valid.entries, b.valid.cursor = entries, status.cursor
+		b.origin, endsRefusal, b.isRefusalLogged = fromStore, b.isRefusalLogged, false
 	}
 	if isNew {
 		b.converted = result
 		b.value.Store(result.value)
 	}
+	return endsRefusal
 }
 
 func (b *Bound[T]) reject(err error, version int) {
@@ -200,11 +248,18 @@ func (b *Bound[T]) reject(err error, version int) {
 	if isNew {
 		b.invalid = err
 	}
-	b.mu.Unlock()
 	// Without a value, Bind returns the error.
-	if isNew && b.value.Load() != nil && !b.isStopped() {
-		b.log.Warn("kvs: keeping the last valid configuration", "prefix", b.prefix, "error", err)
+	mustLog := isNew && b.value.Load() != nil && !b.isStopped()
+	isStart, origin := !b.isInUse && !b.isRefusalLogged && b.status.isLoaded, b.origin
+	b.isRefusalLogged = b.isRefusalLogged || mustLog
+	b.mu.Unlock()
+	if !mustLog {
+		return
 	}
+	if isStart && origin != fromStore {
+		b.logFallback(origin, ErrInvalidConfig)
+	}
+	b.log.Warn("kvs: keeping the last valid configuration; "+whatStays[origin], "prefix", b.prefix, "error", err)
 }
 
 func (b *Bound[T]) report() {

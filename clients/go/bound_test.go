@@ -176,7 +176,7 @@ func TestTheSameFailureIsLoggedOnce(t *testing.T) {
 		})
 		config.wait()
 	}
-	if count := node.log.count("last valid"); count != 2 || !errors.Is(config.Err(), ErrInvalidConfig) || config.Value().Port != 1 {
+	if count := node.log.count("keeping the last valid"); count != 2 || !errors.Is(config.Err(), ErrInvalidConfig) || config.Value().Port != 1 {
 		t.Fatal(count, config.Err(), config.Value())
 	}
 }

@@ -47,7 +47,7 @@ func (e Entry) Decode(target any) error {
 	} else if isUntyped || !e.hasBlob() {
 		return fmt.Errorf("kvs: %q has no JSON value", e.Key)
 	} else {
-		err = document.Bytes("", e.Bytes).Lenient().Decode(target)
+		err = document.Bytes("", e.Bytes).Lenient().DecodeAt(e.Key, target)
 	}
 	if err != nil {
 		return fmt.Errorf("kvs: the value of %q: %w", e.Key, err)

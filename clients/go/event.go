@@ -45,6 +45,8 @@ type signal struct {
 	Seconds uint32
 	// The time of the node in Unix milliseconds, or 0.
 	Now int64
+	// The ids of the open roll calls.
+	Calls []string
 }
 
 func (s *stream) decodeSignal(op Op, data signal) Change {
@@ -62,6 +64,8 @@ func (s *stream) decodeSignal(op Op, data signal) Change {
 	case opSettled:
 		if s.isSettled = isWhole; !isWhole {
 			op = opLagging
+		} else {
+			s.calls = data.Calls
 		}
 	case "stale":
 		s.staleAt, op = time.Now().Add(-time.Duration(data.Seconds)*time.Second), ""

@@ -137,5 +137,6 @@ func deliver(r *replica, entries map[string]Entry) {
 			changes[name] = entry
 		}
 	}
+	r.logRemovals(changes, nil)
 	r.publish(changes, status{currentAt: time.Now(), isLoaded: true})
 }

@@ -23,6 +23,8 @@ type follower struct {
 	pending map[string]Entry
 	// The names that the stream has listed since it began to list all keys, or nil if it is not doing that.
 	listed map[string]bool
+	// Whether a pending deletion is only due to a listing that lacked the name.
+	unlisted map[string]bool
 	// After a reset, the listed entries may be older than those of the replica, and replace them only at once.
 	isReset, isCaughtUp bool
 	reloadAt, tidiedAt  time.Time
@@ -42,10 +44,12 @@ type follower struct {
 	logged map[string]bool
 	// The number of connections that have failed.
 	failures int
+	// The ids of the last roll calls, oldest first.
+	answered []string
 }
 
 func newFollower(r *replica, s *stream) *follower {
-	return &follower{replica: r, stream: s, logged: map[string]bool{}}
+	return &follower{replica: r, stream: s, unlisted: map[string]bool{}, logged: map[string]bool{}}
 }
 
 func (f *follower) run(ctx context.Context) {
@@ -82,6 +86,7 @@ func (f *follower) advance(change Change, err error) bool {
 		return false
 	}
 	f.step(change, err)
+	f.answerCalls()
 	if f.needsReload(change) {
 		f.reload()
 		return false
@@ -110,7 +115,7 @@ func (f *follower) step(change Change, err error) {
 		f.replica.cache.touch()
 	}
 	if f.status.err == nil {
-		clear(f.logged)
+		f.logRecovery()
 	} else if f.status.err != before.err {
 		f.logFailure(kindOf(f.status.err))
 	}
@@ -154,6 +159,7 @@ func (f *follower) collect(change Change) {
 		f.pending[name] = change.Entry
 	} else if change.Op != opListed {
 		f.pending[name] = Entry{}
+		delete(f.unlisted, name)
 	}
 	f.stream.orders.extra = len(f.replica.entries) + len(f.pending)
 }
@@ -173,6 +179,7 @@ func (f *follower) settle(op Op) map[string]Entry {
 	if f.listed != nil && f.isCaughtUp {
 		f.finishListing()
 	}
+	f.replica.logRemovals(f.pending, f.unlisted)
 	f.status.isLoaded, f.status.cursor = true, ""
 	if f.stream.settles && f.listed == nil {
 		f.status.cursor = f.stream.cursor
@@ -183,7 +190,7 @@ func (f *follower) settle(op Op) map[string]Entry {
 		f.status.currentAt = time.Now()
 	}
 	changes := f.pending
-	f.pending = map[string]Entry{}
+	f.pending, f.unlisted = map[string]Entry{}, map[string]bool{}
 	return changes
 }
 
@@ -235,6 +242,14 @@ func (f *follower) logFailure(kind string) {
 		f.logged[kind] = true
 		f.replica.log.Warn("kvs: the live copy is not current", "prefix", f.replica.prefix, "error", f.status.err)
 	}
+}
+
+// logRecovery ends the outage that the log has last reported, if there is one.
+func (f *follower) logRecovery() {
+	if f.status.isLoaded && (f.replica.awaitsNode.Swap(false) || len(f.logged) > 0) {
+		f.replica.log.Warn(fmt.Sprintf("kvs: the live copy of %q is current again", f.replica.prefix), "prefix", f.replica.prefix)
+	}
+	clear(f.logged)
 }
 
 // kindOf tells apart the failures that need different remedies. All others count as one outage.

@@ -25,6 +25,7 @@ func (noView) record(map[string]Entry, status) {}
 func (noView) react()                          {}
 func (noView) wait()                           {}
 func (noView) isCurrent() bool                 { return false }
+func (noView) condition() condition            { return condition{} }
 
 func newScript(t *testing.T, events ...event) script {
 	r := newReplica("shop", slog.New(slog.NewTextHandler(&logBuffer{}, nil)), 0)

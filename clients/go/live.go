@@ -37,11 +37,16 @@ func startLive(ctx context.Context, source Source, prefix string, options follow
 	}
 	r.view, r.omitsOwnValue, view.callbacks.work = view, true, view.report
 	saved, cacheErr := r.cache.open(view.content)
+	fallback := fallback{obstacle: cacheErr}
+	if view.defaults != nil {
+		fallback.origin = fromDefaults
+	}
 	if saved.entries != nil {
+		fallback.origin = fromCache
 		delete(saved.entries, ownName)
 		r.restore(saved)
 	}
-	if err := r.start(ctx, ctx, fallback{saved.entries != nil || view.defaults != nil, cacheErr}); err != nil {
+	if err := r.start(ctx, ctx, fallback); err != nil {
 		return nil, err
 	}
 	return &Live{view: view}, nil
@@ -101,6 +106,14 @@ func (l *Live) Age() time.Duration {
 // Err returns why the copy is not current, or nil.
 func (l *Live) Err() error { return l.viewOrEmpty().err() }
 
+// Refuse reports that the application cannot use a snapshot, so that a rollout that checks its instances is undone. The refusal
+// lasts until the next change, and affects neither the entries nor [Live.Err]. It does nothing if the snapshot is outdated.
+func (l *Live) Refuse(snapshot map[string]Entry) {
+	if l.view != nil && l.view.refuse(snapshot) {
+		l.view.logRefused()
+	}
+}
+
 // Close stops the updates, and waits until the cache file is written. It does not wait for [OnChange], which may call it.
 func (l *Live) Close() {
 	if l.view != nil {
@@ -123,14 +136,17 @@ type liveView struct {
 	unreported map[string]bool
 	// The copy of the running callback, or nil.
 	calling *Live
+	// Whether the application has refused the present entries.
+	isRefused bool
 }
 
 func (v *liveView) record(before map[string]Entry, previous status) {
+	delete(before, ownName)
+	v.isRefused = v.isRefused && len(before) == 0
 	// The first content is no change if the start returns with it.
 	if v.onChange == nil || !previous.isLoaded && !v.isInUse {
 		return
 	}
-	delete(before, ownName)
 	for name, entry := range before {
 		v.unreported[name] = true
 		if v.calling == nil {
@@ -157,6 +173,29 @@ func (v *liveView) react() {
 }
 
 func (v *liveView) wait() { v.callbacks.wait() }
+
+// refuse reports whether a refusal begins. Defaults have no version, and so count as absent.
+func (v *liveView) refuse(snapshot map[string]Entry) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for _, entries := range []map[string]Entry{v.entries, snapshot} {
+		for name := range entries {
+			if name != ownName && snapshot[name].UUID != v.entries[name].UUID {
+				return false
+			}
+		}
+	}
+	isNew := !v.isRefused
+	v.isRefused = true
+	return isNew
+}
+
+func (v *liveView) condition() condition {
+	isBusy := v.callbacks.isBusy()
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	return condition{isBusy: isBusy, isRefused: v.isRefused, currentAt: v.status.currentAt}
+}
 
 func (v *liveView) report() {
 	config, names := v.pin()

@@ -172,7 +172,7 @@ func (f *follower) removeUnlisted(lacks *span) {
 	for _, entries := range []map[string]Entry{f.pending, f.replica.entries} {
 		for name, entry := range entries {
 			if !f.listed[name] && entry.Key != "" && !lacks.has(entry) && !lacks.has(f.pending[name]) {
-				f.pending[name] = Entry{}
+				f.pending[name], f.unlisted[name] = Entry{}, !entry.hasExpired(f.stream.now())
 				f.stream.orders.forget(entry.Key)
 				delete(f.known, name)
 			}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -46,6 +47,8 @@ type view interface {
 	wait()
 	// isCurrent reports whether the view shows what the store had a moment ago.
 	isCurrent() bool
+	// condition returns what a roll call needs. The feed calls it without the lock.
+	condition() condition
 }
 
 // replica has the entries at and below a prefix, by their names.
@@ -59,14 +62,21 @@ type replica struct {
 	feed  func(context.Context)
 	view  view
 	cache *cacheFile
+	// reportFailedStart tells the node that the start has failed because of invalid content. It is nil without a node.
+	reportFailedStart func(ctx context.Context, invalid error)
 	// Whether the view and its cache file lack the value of the prefix itself.
 	omitsOwnValue bool
+	// Whether a default could silently take the place of a deleted key.
+	warnsOfDeletes bool
 
 	// The outcome of the start. The first one counts.
-	started chan error
-	running context.Context
-	cancel  context.CancelCauseFunc
-	ended   chan struct{}
+	started   chan error
+	running   context.Context
+	cancel    context.CancelCauseFunc
+	ended     chan struct{}
+	startedAt time.Time
+	// Whether a start without a node was logged, and the arrival of the content was not.
+	awaitsNode atomic.Bool
 
 	// The lock also guards the view. Only the feed changes the entries and the status, so it reads them without the lock.
 	mu      sync.RWMutex
@@ -88,26 +98,39 @@ func (r *replica) restore(saved content) {
 	r.entries, r.status.currentAt, r.status.cursor = saved.entries, saved.currentAt, saved.cursor
 }
 
+// origin is where the values in use are from, in the words of the log.
+type origin string
+
+const (
+	fromStore    origin = "the store"
+	fromCache    origin = "its cache file"
+	fromDefaults origin = "its defaults"
+)
+
 // fallback says what a start can do without a node.
 type fallback struct {
-	isAvailable bool
+	// This is empty if the start needs a node.
+	origin origin
 	// Why the cache file or the defaults cannot be used, or nil.
 	obstacle error
 }
 
+func (f fallback) isAvailable() bool { return f.origin != "" }
+
 // start runs the feed for the lifetime, and waits until there is content.
 func (r *replica) start(ctx, lifetime context.Context, fallback fallback) error {
 	r.running, r.cancel = context.WithCancelCause(lifetime)
+	r.startedAt = time.Now()
 	go r.run()
 	patience := r.timeout
-	if fallback.isAvailable {
+	if fallback.isAvailable() {
 		patience = min(patience, firstPatience)
 	}
 	var err error
 	select {
 	case err = <-r.started:
-		if fallback.isAvailable && isMisrouted(err) {
-			r.logFallback(err)
+		if fallback.isAvailable() && isMisrouted(err) {
+			r.logFallback(fallback.origin, err)
 			err = nil
 		}
 	case <-time.After(patience):
@@ -123,7 +146,11 @@ func (r *replica) start(ctx, lifetime context.Context, fallback fallback) error 
 	}
 	r.mu.Lock()
 	r.isInUse = true
+	count := len(r.entries)
 	r.mu.Unlock()
+	if r.view.isCurrent() {
+		r.log.Debug(fmt.Sprintf("kvs: the live copy of %q uses %d keys from the store", r.prefix, count), "prefix", r.prefix)
+	}
 	// A program that ends at once needs the file at its next start too.
 	r.cache.save()
 	return nil
@@ -142,15 +169,22 @@ func (r *replica) startWithoutNode(fallback fallback, deadline error) error {
 	} else if !errors.Is(cause, ErrUnavailable) {
 		cause = fmt.Errorf("%w: %w", ErrUnavailable, cause)
 	}
-	if !fallback.isAvailable {
+	if !fallback.isAvailable() {
 		return errors.Join(cause, deadline, fallback.obstacle)
 	}
-	r.logFallback(cause)
+	r.logFallback(fallback.origin, cause)
 	return nil
 }
 
-func (r *replica) logFallback(cause error) {
-	r.log.Warn("kvs: starting with the cache file or the defaults", "prefix", r.prefix, "error", cause)
+func (r *replica) logFallback(from origin, cause error) {
+	message := fmt.Sprintf("kvs: starting with the cache file or the defaults; the live copy of %q starts with %s", r.prefix, from)
+	r.log.Warn(message, "prefix", r.prefix, "error", cause)
+	// If only the conversion is at fault, its success ends the use of the fallback.
+	r.awaitsNode.Store(cause != errSlowConversion && cause != ErrInvalidConfig)
+}
+
+func (r *replica) logRefused() {
+	r.log.Warn(fmt.Sprintf("kvs: the application refuses the configuration at %q", r.prefix), "prefix", r.prefix)
 }
 
 // runCallback logs a callback that blocks, since the later ones wait for it.

@@ -63,7 +63,8 @@ func (c *Client) replicate(prefix string, options followOptions) (*replica, erro
 	}
 	stream.isForCopy, stream.isStrict = true, options.isStrict
 	r := newReplica(canonical(prefix), c.transport.log, c.transport.timeout)
-	r.feed, r.cache = newFollower(r, stream).run, newCacheFile(options.cacheFile, r.prefix, r.log)
+	f := newFollower(r, stream)
+	r.feed, r.reportFailedStart, r.cache = f.run, f.reportFailedStart, newCacheFile(options.cacheFile, r.prefix, r.log)
 	return r, nil
 }
 

@@ -46,6 +46,8 @@ type stream struct {
 	// Whether the node could not prove at the last caught-up that its batches are whole.
 	isUnproven bool
 	load       load
+	// The roll calls of the last event, until the follower takes them.
+	calls []string
 	// The last time that a node has told, and when that arrived. Both are zero before the first.
 	nodeTime, nodeTimeAt time.Time
 }
@@ -137,7 +139,7 @@ func (s *stream) deliver(events []event, yield func(Change, error) bool) (bool, 
 
 func (s *stream) preferences() (all []string) {
 	if s.isForCopy {
-		all = append(all, "settle=10")
+		all = append(all, "settle=10", "instance")
 	}
 	if s.isStrict {
 		all = append(all, "handling=strict")

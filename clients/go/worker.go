@@ -49,6 +49,13 @@ func (w *worker) call() {
 	w.work()
 }
 
+// isBusy reports whether a call is requested or running.
+func (w *worker) isBusy() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.idle != nil
+}
+
 // wait returns once all requested calls have returned.
 func (w *worker) wait() {
 	w.mu.Lock()

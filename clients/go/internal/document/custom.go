@@ -21,7 +21,8 @@ func (n *Node) Validate(value any) error {
 		return nil
 	}
 	if err := guarded(validator.Validate); err != nil {
-		return &Error{Key: n.key, Reason: n.redact(fmt.Sprint(err)), cause: err}
+		root := rootPath(n.key)
+		return root.invalid(n, n.redact(fmt.Sprint(err), pointer.Type(), root), err)
 	}
 	return nil
 }
@@ -44,7 +45,7 @@ func isUnmarshaler(t reflect.Type) bool {
 
 // decodeCustom cannot know what a type wants. It offers text as a string, and a number as a number, and tries the other
 // form of what the type refuses.
-func (n *Node) decodeCustom(target reflect.Value, path string) error {
+func (n *Node) decodeCustom(target reflect.Value, path *path) error {
 	var cause error
 	for {
 		n.expandObjects()
@@ -59,8 +60,8 @@ func (n *Node) decodeCustom(target reflect.Value, path string) error {
 			cause = err
 		}
 		if !n.convertRefused(err) {
-			reason := fmt.Sprintf("expected %s: %s", describe(target.Type()), n.redact(withoutQuotations(fmt.Sprint(cause))))
-			return &Error{Key: n.key, Field: path, Reason: reason, cause: cause}
+			message := n.redact(withoutQuotations(fmt.Sprint(cause)), target.Type(), path)
+			return path.invalid(n, fmt.Sprintf("expected %s: %s", describe(target.Type()), message), cause)
 		}
 	}
 }

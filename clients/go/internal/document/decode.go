@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"strconv"
 	"strings"
 	"time"
 )
@@ -18,12 +17,15 @@ var (
 // Decode sets what target points to by the rules of encoding/json, and parses text where the type wants no string.
 // Objects are merged deeply into what target already has, and all other values replace it. Null is invalid for a type
 // that cannot be null, unless it removes a default. Afterwards, the node has the text that counted as an object in that form.
-func (n *Node) Decode(target any) error {
+func (n *Node) Decode(target any) error { return n.DecodeAt(n.key, target) }
+
+// DecodeAt is like [Node.Decode] for a node that does not know its key, which decides what names an error may show.
+func (n *Node) DecodeAt(key string, target any) error {
 	pointer := reflect.ValueOf(target)
 	if pointer.Kind() != reflect.Pointer || pointer.IsNil() {
 		return &json.InvalidUnmarshalError{Type: reflect.TypeOf(target)}
 	}
-	return n.decode(pointer.Elem(), "")
+	return n.decode(pointer.Elem(), rootPath(key))
 }
 
 // MayMend reports whether Decode may accept the node although encoding/json has returned this error for it.
@@ -34,7 +36,7 @@ func (n *Node) MayMend(err error) bool {
 
 // decode walks through containers itself, to find the text in them and to know the path of a failure. It leaves all other
 // values to encoding/json.
-func (n *Node) decode(target reflect.Value, path string) error {
+func (n *Node) decode(target reflect.Value, path *path) error {
 	kind := target.Kind()
 	if (kind == reflect.Struct || kind == reflect.Map) && !isUnmarshaler(target.Type()) {
 		*n = *n.expanded()
@@ -92,7 +94,7 @@ func isOptional(t reflect.Type) bool {
 	return isNullable(t) && t.Kind() != reflect.Slice && t.Kind() != reflect.Map
 }
 
-func (n *Node) decodePointer(target reflect.Value, path string) error {
+func (n *Node) decodePointer(target reflect.Value, path *path) error {
 	if target.IsNil() {
 		target.Set(reflect.New(target.Type().Elem()))
 	}
@@ -104,7 +106,7 @@ func (n *Node) decodePointer(target reflect.Value, path string) error {
 	return err
 }
 
-func (n *Node) decodeInterface(target reflect.Value, path string) error {
+func (n *Node) decodeInterface(target reflect.Value, path *path) error {
 	switch held := target.Elem(); {
 	case held.Kind() == reflect.Pointer && !held.IsNil():
 		return n.decode(held.Elem(), path)
@@ -117,7 +119,7 @@ func (n *Node) decodeInterface(target reflect.Value, path string) error {
 	return nil
 }
 
-func (n *Node) decodeDuration(target reflect.Value, path string) error {
+func (n *Node) decodeDuration(target reflect.Value, path *path) error {
 	text, _ := n.Plain().(string)
 	if duration, err := time.ParseDuration(strings.TrimSpace(text)); err == nil {
 		target.SetInt(int64(duration))
@@ -129,7 +131,7 @@ func (n *Node) decodeDuration(target reflect.Value, path string) error {
 	return n.mismatch(durationType, path)
 }
 
-func (n *Node) decodeStored(target reflect.Value, path string) error {
+func (n *Node) decodeStored(target reflect.Value, path *path) error {
 	kind := target.Kind()
 	if kind == reflect.Slice && target.Type().Elem().Kind() == reflect.Uint8 {
 		target.SetBytes(append([]byte{}, n.stored...))
@@ -146,17 +148,17 @@ func (n *Node) decodeStored(target reflect.Value, path string) error {
 	return n.mismatch(target.Type(), path)
 }
 
-func (n *Node) decodeStruct(target reflect.Value, path string) error {
+func (n *Node) decodeStruct(target reflect.Value, path *path) error {
 	members, fields := n.object(), fieldsOf(target.Type())
 	for _, name := range byPrecedence(members) {
 		field := fields.find(name)
 		if field == nil {
 			continue
 		}
-		member, path := members[name], join(path, name)
+		member, path := members[name], path.field(name)
 		value, ok := field.in(target)
 		if !ok {
-			return &Error{Key: member.key, Field: path, Reason: "an embedded pointer to an unexported struct cannot be set"}
+			return path.invalid(member, "an embedded pointer to an unexported struct cannot be set", nil)
 		}
 		if member.isNullOverDefault(!value.IsZero()) && !isNullable(value.Type()) && value.CanSet() {
 			value.SetZero()
@@ -174,29 +176,29 @@ func (n *Node) decodeStruct(target reflect.Value, path string) error {
 }
 
 // decodeQuoted decodes a field with the option ",string".
-func (n *Node) decodeQuoted(target reflect.Value, path string) error {
+func (n *Node) decodeQuoted(target reflect.Value, path *path) error {
 	// For encoding/json, both forms are null.
 	if n.isNull() || string(n.json) == `"null"` {
 		return n.part([]byte("null")).decode(target, path)
 	}
 	holder := reflect.New(reflect.StructOf([]reflect.StructField{{Name: "V", Type: target.Type(), Tag: `json:",string"`}}))
 	if guarded(func() error { return json.Unmarshal(fmt.Appendf(nil, `{"V":%s}`, n.json), holder.Interface()) }) != nil {
-		return &Error{Key: n.key, Field: path, Reason: "expected a string with " + describe(target.Type())}
+		return path.invalid(n, "expected a string with "+describe(target.Type()), nil)
 	}
 	target.Set(holder.Elem().Field(0))
 	return nil
 }
 
-func (n *Node) decodeMap(target reflect.Value, path string) error {
+func (n *Node) decodeMap(target reflect.Value, path *path) error {
 	if target.IsNil() {
 		target.Set(reflect.MakeMap(target.Type()))
 	}
 	members := n.object()
 	for _, name := range byPrecedence(members) {
-		member, path := members[name], join(path, name)
+		member, path := members[name], path.member(name)
 		key, ok := mapKey(name, target.Type().Key())
 		if !ok {
-			return &Error{Key: member.key, Field: path, Reason: "the name is not " + describe(target.Type().Key())}
+			return path.invalid(member, "the name is not "+describe(target.Type().Key()), nil)
 		}
 		value, existing := reflect.New(target.Type().Elem()).Elem(), target.MapIndex(key)
 		if member.isNullOverDefault(existing.IsValid()) && !isOptional(value.Type()) {
@@ -226,7 +228,7 @@ func mapKey(name string, t reflect.Type) (reflect.Value, bool) {
 	return holder.Elem().MapKeys()[0], true
 }
 
-func (n *Node) decodeList(target reflect.Value, path string) error {
+func (n *Node) decodeList(target reflect.Value, path *path) error {
 	items := n.array()
 	if target.Kind() == reflect.Slice {
 		target.Set(reflect.MakeSlice(target.Type(), len(items), len(items)))
@@ -234,16 +236,9 @@ func (n *Node) decodeList(target reflect.Value, path string) error {
 		target.SetZero()
 	}
 	for i, item := range items[:min(len(items), target.Len())] {
-		if err := item.decode(target.Index(i), path+"["+strconv.Itoa(i)+"]"); err != nil {
+		if err := item.decode(target.Index(i), path.item(i)); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-func join(path, name string) string {
-	if path == "" {
-		return name
-	}
-	return path + "." + name
 }

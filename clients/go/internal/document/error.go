@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"reflect"
 	"regexp"
 	"slices"
@@ -17,10 +18,13 @@ const (
 	distinctiveLength = 6
 )
 
-// Error says where a document does not fit its type. Its text has no stored value, since values may be secrets.
+// Error says where a document does not fit its type. Its text has no stored value, since values may be secrets,
+// and no key of a map below a segment "secrets".
 type Error struct {
 	// Key is empty for a default, and Field for the whole document.
 	Key, Field, Reason string
+	// Path is the key of the document, followed by the names of the field as further segments.
+	Path string
 
 	cause error
 }
@@ -42,8 +46,8 @@ func (e *Error) Error() string {
 // Unwrap returns the error of the type's own method, or nil.
 func (e *Error) Unwrap() error { return e.cause }
 
-func (n *Node) mismatch(t reflect.Type, path string) error {
-	return &Error{Key: n.key, Field: path, Reason: "expected " + describe(t)}
+func (n *Node) mismatch(t reflect.Type, path *path) error {
+	return path.invalid(n, "expected "+describe(t), nil)
 }
 
 func describe(t reflect.Type) string {
@@ -72,21 +76,28 @@ var quotation = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
 // withoutQuotations is for the messages of parsers, which quote any part of their input.
 func withoutQuotations(message string) string { return quotation.ReplaceAllString(message, hidden) }
 
-// redact hides the strings and numbers of the node in a message of the application.
-func (n *Node) redact(message string) string {
-	var echoed []string
-	eachScalar(n.Plain(), func(value string) {
-		quoted := strconv.Quote(value)
-		for _, form := range []string{value, strings.TrimSpace(value), quoted[1 : len(quoted)-1]} {
+// redact hides the strings and numbers of the node in a message of the application, and those names below a segment "secrets"
+// that its type does not declare.
+func (n *Node) redact(message string, t reflect.Type, path *path) string {
+	plain, substitutes := n.Plain(), map[string]string{}
+	note := func(text, substitute string) {
+		quoted := strconv.Quote(text)
+		for _, form := range []string{text, strings.TrimSpace(text), quoted[1 : len(quoted)-1]} {
 			if strings.TrimSpace(form) != "" && strings.Contains(message, form) {
-				echoed = append(echoed, form)
+				substitutes[form] = substitute
 			}
 		}
+	}
+	eachScalar(plain, func(value string) { note(value, hidden) })
+	eachSecretName(plain, path.isSecret, func(name string) {
+		if !declares(t, name, map[reflect.Type]bool{}) {
+			note(name, hiddenName)
+		}
 	})
-	// A value may be a part of a longer one.
-	slices.SortFunc(echoed, func(a, b string) int { return cmp.Or(cmp.Compare(len(b), len(a)), cmp.Compare(a, b)) })
-	for _, value := range slices.Compact(echoed) {
-		message = hide(message, value)
+	// A text may be a part of a longer one.
+	longestFirst := func(a, b string) int { return cmp.Or(cmp.Compare(len(b), len(a)), cmp.Compare(a, b)) }
+	for _, text := range slices.SortedFunc(maps.Keys(substitutes), longestFirst) {
+		message = hide(message, text, substitutes[text])
 	}
 	return message
 }
@@ -116,7 +127,7 @@ func eachScalar(value any, visit func(string)) {
 	}
 }
 
-func hide(message, value string) string {
+func hide(message, value, substitute string) string {
 	var out strings.Builder
 	for done := 0; ; {
 		before, after, isFound := strings.Cut(message[done:], value)
@@ -128,7 +139,7 @@ func hide(message, value string) string {
 		if len(value) < distinctiveLength && (isInWord(message, start) || isInWord(message, end)) {
 			out.WriteString(value)
 		} else {
-			out.WriteString(hidden)
+			out.WriteString(substitute)
 		}
 		done = end
 	}

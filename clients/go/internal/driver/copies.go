@@ -45,12 +45,13 @@ func (s *settings) Validate() error {
 }
 
 var (
-	source    kvs.Source
-	fake      *kvs.FakeStore
-	live      *kvs.Live
-	showBound func() object
-	closeLast func()
-	changed   = make(chan []string, 1<<20)
+	source     kvs.Source
+	fake       *kvs.FakeStore
+	live       *kvs.Live
+	showBound  func() object
+	closeLast  func()
+	refuseLast func(isOutdated bool)
+	changed    = make(chan []string, 1<<20)
 
 	callsMu sync.Mutex
 	calls   = []object{}
@@ -62,7 +63,7 @@ func (c command) runOnCopy() (result any, err error) {
 	switch c.Op {
 	case "live":
 		if live, err = source.Live(ctx, c.Key, c.followOptions(kvs.OnChange(recordChange))...); err == nil {
-			closeLast = live.Close
+			closeLast, refuseLast = live.Close, refuser(live.Snapshot, live.Refuse)
 		}
 	case "changed":
 		return <-changed, nil
@@ -85,6 +86,8 @@ func (c command) runOnCopy() (result any, err error) {
 		return slices.Clone(calls), nil
 	case "close":
 		closeLast()
+	case "refuse":
+		refuseLast(c.Outdated)
 	case "fake":
 		fake = kvs.NewFakeStore(anyValues(c.Values))
 		source = fake
@@ -116,6 +119,7 @@ func bind[T any](c command) error {
 	if err != nil {
 		return err
 	}
+	refuseLast = refuser(bound.Value, bound.Refuse)
 	closeLast, showBound = bound.Close, func() object {
 		// The error comes first, since a test that sees it expects the value that goes with it.
 		failure, _ := outcome(nil, bound.Err())["error"].(string)
@@ -123,6 +127,18 @@ func bind[T any](c command) error {
 		return object{"value": value, "age": seconds(bound.Age()), "error": failure, "shared": value == bound.Value()}
 	}
 	return nil
+}
+
+// refuser returns a function that refuses the present value, or the one that was present at this call.
+func refuser[T any](present func() T, refuse func(T)) func(isOutdated bool) {
+	first := present()
+	return func(isOutdated bool) {
+		if isOutdated {
+			refuse(first)
+		} else {
+			refuse(present())
+		}
+	}
 }
 
 func recordChange(config *kvs.Live, names []string) {

@@ -27,7 +27,7 @@ type command struct {
 	IfAbsent                                    bool   `json:"if_absent"`
 	Items                                       []command
 	Defaults, Values                            map[string]json.RawMessage
-	Untyped                                     bool
+	Untyped, Outdated                           bool
 }
 
 var (
