@@ -38,6 +38,14 @@ interface Valid extends Snapshot {
   value: unknown;
 }
 
+const WHAT_STAYS = {
+  "the store": "the last valid value from the store stays in use",
+  "its cache file": "the value from its cache file stays in use",
+  "its defaults": "its defaults stay in use",
+};
+
+type Fallback = Valid & { source: "its cache file" | "its defaults" };
+
 /** The last valid configuration at and below a key. */
 export class Bound<T = unknown> {
   readonly #follower: Follower;
@@ -47,7 +55,11 @@ export class Bound<T = unknown> {
   readonly #converter: Serial;
   /** It is set before the start returns. */
   #valid!: Valid;
-  #invalid: KvsError | undefined;
+  /** Where the value is from. */
+  #source: keyof typeof WHAT_STAYS = "the store";
+  #invalid: InvalidConfigError | undefined;
+  /** Whether the application has refused the present value. */
+  #isRefused = false;
   /** When the value was last current, if the follower has other content by now. */
   #outdatedAt: number | undefined;
   #hasUnconverted = false;
@@ -57,9 +69,16 @@ export class Bound<T = unknown> {
   private constructor(origin: Origin, key: string, schema: Schema | undefined, options: BindOptions) {
     const view = {
       isBinding: true,
+      warnsOfDeletes: options.defaults !== undefined,
       update: (publication: Publication, wasCurrentAt: number) => this.#update(publication, wasCurrentAt),
       isOutdated: () => this.#outdatedAt !== undefined,
       shown: () => this.#converter.idle,
+      condition: () => ({
+        isBusy: !this.#isInUse || !this.#converter.isIdle,
+        invalid: this.#invalid,
+        isRefused: this.#isRefused,
+        ageMs: this.ageMs,
+      }),
       notify: () => options.onChange?.(this.value),
     };
     this.#follower = new Follower(origin, key, view, options);
@@ -87,9 +106,23 @@ export class Bound<T = unknown> {
     return Math.max(0, Date.now() - (this.#outdatedAt ?? this.#follower.currentAt));
   }
 
-  /** Why the value is not current. It is an `InvalidConfigError` if the content of the store does not fit the schema. */
+  /**
+   * Why the value is not current. It is an `InvalidConfigError` if the newest content does not fit the schema, even
+   * during an outage.
+   */
   get error(): KvsError | undefined {
-    return this.#follower.error ?? this.#invalid;
+    const { error, signal } = this.#follower;
+    return signal.aborted ? (error ?? this.#invalid) : (this.#invalid ?? error);
+  }
+
+  /**
+   * Reports that the application cannot use a value, so that a rollout that checks its instances is undone. The refusal
+   * lasts until the next value, and affects neither `value` nor `error`. It does nothing if the value is outdated.
+   */
+  refuse(value: T): void {
+    if (this.#isRefused || !Object.is(value, this.value)) return;
+    this.#isRefused = true;
+    this.#follower.warnOfRefusal();
   }
 
   /** Stops the updates, which keep Node.js running, and waits until the cache is written. */
@@ -109,29 +142,33 @@ export class Bound<T = unknown> {
     const outcome = await this.#convertContent();
     if (!(outcome instanceof InvalidConfigError)) return this.#accept(outcome);
     fallback ??= await this.#fallback(saved);
-    if (Array.isArray(fallback)) throw outcome;
-    this.#fallBackTo(fallback);
+    if (Array.isArray(fallback)) {
+      await follower.reportFailedStart?.(outcome);
+      throw outcome;
+    }
+    this.#fallBackTo(fallback, "the store has no valid content");
     this.#reject(outcome);
   }
 
   /** Returns the cache's content or the defaults if they are valid, and otherwise what is wrong with them. */
-  async #fallback(saved: Snapshot | undefined): Promise<Valid | string[]> {
+  async #fallback(saved: Snapshot | undefined): Promise<Fallback | string[]> {
     const defaults = this.#defaults === undefined ? undefined : { entries: [], currentAt: -Infinity };
     const remarks: string[] = [];
-    for (const [content, fault] of [
-      [saved, `the cache file ${this.#options.cache} does not suffice`],
-      [defaults, "the defaults do not suffice"],
+    for (const [content, source, fault] of [
+      [saved, "its cache file", `the cache file ${this.#options.cache} does not suffice`],
+      [defaults, "its defaults", "the defaults do not suffice"],
     ] as const) {
       const outcome = content && (await this.#convert(content));
       if (outcome instanceof InvalidConfigError) remarks.push(`${fault}, since ${outcome.message}`);
-      else if (outcome) return outcome;
+      else if (outcome) return { ...outcome, source };
       if (content === saved) this.#follower.content.rejectCache();
     }
     return remarks;
   }
 
-  #fallBackTo(valid: Valid): void {
-    [this.#valid, this.#outdatedAt] = [valid, valid.currentAt];
+  #fallBackTo({ source, ...valid }: Fallback, cause?: string): void {
+    [this.#valid, this.#source, this.#outdatedAt] = [valid, source, valid.currentAt];
+    this.#follower.warnOfFallback(source, cause);
   }
 
   #update({ names }: Publication, wasCurrentAt: number): void {
@@ -152,7 +189,9 @@ export class Bound<T = unknown> {
     const isChanged =
       !isEqual(last.document.plain(), outcome.document.plain()) && !isUnchanged(last.value, outcome.value);
     this.#accept(isChanged ? outcome : { ...outcome, value: last.value });
-    if (isChanged) this.#follower.callbacks.request();
+    if (!isChanged) return;
+    this.#isRefused = false;
+    this.#follower.callbacks.request();
   }
 
   #convertContent(): Promise<Valid | InvalidConfigError> {
@@ -180,7 +219,12 @@ export class Bound<T = unknown> {
   }
 
   #accept(valid: Valid): void {
+    const { origin, content } = this.#follower;
+    if (this.#invalid && this.#hasConvertedStore) {
+      origin.warn(`the configuration at "${content.prefix}" is valid again, and the values from the store are in use`);
+    }
     [this.#valid, this.#invalid] = [valid, undefined];
+    if (this.#hasConvertedStore) this.#source = "the store";
     this.#outdatedAt = this.#hasUnconverted ? valid.currentAt : undefined;
     if (this.#hasConvertedStore) this.#save(valid);
   }
@@ -188,7 +232,9 @@ export class Bound<T = unknown> {
   #reject(error: InvalidConfigError): void {
     const { origin, signal } = this.#follower;
     if (signal.aborted) return;
-    if (error.message !== this.#invalid?.message) origin.warn(`keeping the last valid value, since ${error.message}`);
+    if (error.message !== this.#invalid?.message) {
+      origin.warn(`keeping the last valid value, since ${error.message}; ${WHAT_STAYS[this.#source]}`);
+    }
     this.#invalid = error;
   }
 

@@ -9,6 +9,7 @@ export function platform({ servers, token, tokenFile, ca, cert }: Settings): Pla
     servers: servers ?? location.origin,
     token,
     send,
+    instanceName: () => "browser",
     nextTurn,
     load: async (name) => localStorage.getItem(name),
     save: async (name, text) => localStorage.setItem(name, text),

@@ -13,6 +13,8 @@ export interface CallbackOptions {
 /** Runs the application's callback, and logs if it fails or keeps changes waiting. */
 export class Callbacks extends Serial {
   #reportedDueAt: number | undefined;
+  /** Concurrent calls end in any order, so each has its own outcome, and that of the last one to begin counts. */
+  #lastCall = { hasFailed: false };
 
   constructor(
     readonly origin: Origin,
@@ -21,13 +23,20 @@ export class Callbacks extends Serial {
     { concurrent }: CallbackOptions,
   ) {
     const call = async () => {
+      const outcome = { hasFailed: false };
+      this.#lastCall = outcome;
       try {
         await notify();
       } catch (error) {
+        outcome.hasFailed = true;
         origin.warn(`onChange has failed: ${describe(error)}`);
       }
     };
     super(concurrent ? async () => void call() : call, origin.nextTurn);
+  }
+
+  get hasFailed(): boolean {
+    return this.#lastCall.hasFailed;
   }
 
   /** The heartbeats of the stream drive this check, so it needs no timer. */

@@ -9,6 +9,8 @@ const RELOAD_INTERVAL = 600_000;
 const RELOAD_RETRY = 60_000;
 /** The delay of a reload that has a reason. Further reasons in this time need no reload of their own. */
 const RELOAD_SOON = 1000;
+/** A reload that is due within this time may still change what the copy has. */
+const RELOAD_HORIZON = 2000;
 /** How long a node that was cut off may take to get what the cache has, once it has contact again. */
 const CATCH_UP_TIME = 20_000;
 
@@ -18,6 +20,8 @@ export interface Publication {
   names: string[];
   /** The keys that were removed because the caller may no longer read them. */
   hidden: string[];
+  /** The former entries of the shown keys that are gone, except those that have expired. */
+  removed: Entry[];
   /** Whether the step completes a load or a reload. */
   endsLoad: boolean;
 }
@@ -67,6 +71,11 @@ export class Content {
 
   get isReloadDue(): boolean {
     return this.#isCaughtUp && !this.#loading && performance.now() > this.#reloadAt;
+  }
+
+  /** Whether a load or a reload is running, or is about to begin. */
+  get awaitsListing(): boolean {
+    return !this.#isCaughtUp || Boolean(this.#loading) || performance.now() + RELOAD_HORIZON > this.#reloadAt;
   }
 
   get isResuming(): boolean {
@@ -214,18 +223,26 @@ export class Content {
     [this.#listed, this.#isCaughtUp] = [undefined, true];
     this.#reloadWithin(lacks ? RELOAD_RETRY : RELOAD_INTERVAL);
     const publication = this.#publish(position, cutOffAt);
-    return publication && { names: publication.names, hidden, endsLoad: true };
+    return publication && { ...publication, hidden, endsLoad: true };
   }
 
   #publish(position: string | undefined, cutOffAt: number | undefined): Publication | undefined {
     const loading = this.#loading;
-    const names = this.#applyPending((loading ?? this).entries);
+    const former = loading ? this.entries : this.#entriesOf(this.#pending.keys());
+    const changed = this.#applyPending((loading ?? this).entries);
     if (loading && (!this.#isCaughtUp || this.#holdsBack(loading))) return undefined;
     if (loading || (cutOffAt === undefined && !this.isLagging)) this.currentAt = cutOffAt ?? Date.now();
     if (this.#isCaughtUp || position === undefined) this.position = position;
     if ((loading ?? this).entries.size) this.isEmptied = false;
     else if (loading && this.#mayLoseValues(loading)) this.isEmptied = true;
-    return { names: loading ? this.#replace(loading.entries) : names, hidden: [], endsLoad: loading !== undefined };
+    const names = loading ? this.#replace(loading.entries) : changed;
+    const gone = names.filter((name) => !this.entries.has(name) && (name || this.showsOwnValue));
+    const removed = gone.flatMap((name) => former.get(name) ?? []).filter((it) => !isExpired(it, this.#nodeTime()));
+    return { names, hidden: [], removed, endsLoad: loading !== undefined };
+  }
+
+  #entriesOf(names: Iterable<string>): Map<string, Entry | undefined> {
+    return new Map(Array.from(names, (name) => [name, this.entries.get(name)]));
   }
 
   /** A cache without a position cannot tell deletes from a replaced store, and follows the store. */

@@ -64,18 +64,19 @@ export class Document {
     return true;
   }
 
-  /** The key whose value has the member at a path, or would have to have it. */
-  keyAt(path: readonly PropertyKey[]): string | undefined {
-    let [branch, key]: [Branch | undefined, string | undefined] = [this.#root, this.#root.key];
-    for (const step of path) {
-      branch = branch?.children.get(String(step));
-      key = branch?.key ?? key;
-    }
-    return key;
+  /** How many steps of a path lead to the key whose value has the member at its end, or would have to have it. */
+  depthOfKeyAt(path: readonly PropertyKey[]): number {
+    return path.findLastIndex((_, index) => this.#branchAt(path.slice(0, index + 1))?.key) + 1;
   }
 
-  invalid(reason: string): InvalidConfigError {
-    return new InvalidConfigError(`the ${this.key ? `configuration "${this.key}"` : "value"} is invalid: ${reason}`);
+  /** The key of the document, with the steps of a path as further segments. */
+  keyOf(path: readonly PropertyKey[]): string {
+    return [...(this.key ? [this.key] : []), ...path.map(String)].join("/");
+  }
+
+  invalid(reason: string, path: readonly PropertyKey[] = []): InvalidConfigError {
+    const message = `the ${this.key ? `configuration "${this.key}"` : "value"} is invalid: ${reason}`;
+    return Object.assign(new InvalidConfigError(message), { path: this.keyOf(path) });
   }
 
   #branchAt(path: readonly PropertyKey[]): Branch | undefined {

@@ -84,12 +84,14 @@ export class UnacknowledgedError extends KvsError {
   override name = "UnacknowledgedError";
 }
 
-/** The content of the store does not fit the schema. The message contains no stored value. */
+/** The content of the store does not fit the schema. The message contains no stored value, and no key of a map below `secrets`. */
 export class InvalidConfigError extends KvsError {
   static {
     brand(InvalidConfigError, "InvalidConfigError");
   }
   override name = "InvalidConfigError";
+  /** @internal The first invalid field, as a key. */
+  declare path?: string;
 }
 
 const CLASSES = new Map<string | number, typeof KvsError>([

@@ -1,10 +1,12 @@
 import { Cache, type Snapshot, type Storage } from "./cache.js";
 import { type CallbackOptions, Callbacks } from "./callbacks.js";
 import { Content, type Publication } from "./content.js";
-import { KvsError, UnavailableError } from "./errors.js";
+import { type InvalidConfigError, KvsError, UnavailableError } from "./errors.js";
 import { Lapse } from "./lapses.js";
+import { Removals } from "./removals.js";
 import { barePrefix, keyPath } from "./request.js";
 import { isMisrouted, remedyFor } from "./retry.js";
+import type { Condition } from "./rollcall.js";
 import type { Update } from "./stream.js";
 import { atMost, link } from "./time.js";
 import { describe } from "./warnings.js";
@@ -37,12 +39,15 @@ export interface View {
    * heeds the caller's signal only during the start.
    */
   isBinding: boolean;
+  /** Whether a default could silently take the place of a deleted key. */
+  warnsOfDeletes?: boolean;
   /** Reacts to a publication. The earlier content was last current at the given time. */
   update(publication: Publication, wasCurrentAt: number): void;
   /** Whether the view has not taken the newest content, for example because that is invalid. */
   isOutdated?(): boolean;
   /** Settles when the view shows all publications. */
   shown?(): Promise<void>;
+  condition(): Condition;
   /** Calls the application's callback. */
   notify(): unknown;
 }
@@ -54,6 +59,9 @@ export class Follower {
   readonly callbacks: Callbacks;
   /** Why the content is not current. */
   error: KvsError | undefined;
+  /** Tells the node that the start fails. The origin sets it if it has nodes. */
+  reportFailedStart: ((error: InvalidConfigError) => Promise<void>) | undefined;
+  readonly #removals: Removals;
   readonly #ending = new AbortController();
   readonly #callerSignal: AbortSignal | undefined;
   /** The kinds of errors that were logged since the content was last current. */
@@ -79,6 +87,7 @@ export class Follower {
       cache && origin.storage ? new Cache(cache, this.content.prefix, origin.storage, origin.warn) : undefined;
     const notify = () => this.signal.aborted || view.notify();
     this.callbacks = new Callbacks(origin, this.content.prefix, notify, { concurrent });
+    this.#removals = new Removals(this.content.prefix, Boolean(view.warnsOfDeletes));
     this.#callerSignal = signal;
   }
 
@@ -138,9 +147,18 @@ export class Follower {
     return new UnavailableError(`no node could serve the request: ${reasons.join("; ")}`, cause);
   }
 
+  warnOfFallback(fallback: "its cache file" | "its defaults", cause = "no node has delivered the content"): void {
+    this.origin.warn(`the live copy of "${this.content.prefix}" starts with ${fallback}, since ${cause}`);
+  }
+
+  warnOfRefusal(): void {
+    this.origin.warn(`the application refuses the configuration at "${this.content.prefix}"`);
+  }
+
   /** Takes an update or a failure of the stream. Returns the keys that turned out to be hidden. */
   receive(update: Update | KvsError, cutOffAt?: number, staleAt?: number): string[] {
     const [wasCurrentAt, before] = [this.currentAt, this.content.entries];
+    if (!(update instanceof KvsError)) this.#removals.note(update);
     const publication = update instanceof KvsError ? undefined : this.content.apply(update, cutOffAt);
     if (publication && staleAt !== undefined) this.content.currentAt = Math.min(this.content.currentAt, staleAt);
     if (update instanceof KvsError) this.#report(update);
@@ -148,13 +166,15 @@ export class Follower {
     else if (this.content.isCatchingUp) this.#report(new Lapse("catching-up"));
     else if (publication && this.content.isLagging) this.#report(new Lapse("lagging"));
     else if (publication) this.#report(staleAt === undefined ? undefined : new Lapse("stale"));
-    const { names = [], hidden = [], endsLoad = false } = publication ?? {};
+    const { names = [], hidden = [], removed = [], endsLoad = false } = publication ?? {};
     // Only a load that replaces the content has a new map.
     if (before !== this.content.entries && before.size && !this.content.entries.size) {
       this.origin.warn(`the store has none of the values that the live copy of "${this.content.prefix}" had`);
     }
+    const warning = publication && this.#removals.warningFor(removed);
+    if (warning) this.origin.warn(warning);
     const changed = names.concat(this.#dropExpired(endsLoad));
-    if (changed.length || endsLoad) this.view.update({ names: changed, hidden, endsLoad }, wasCurrentAt);
+    if (changed.length || endsLoad) this.view.update({ names: changed, hidden, removed, endsLoad }, wasCurrentAt);
     if (this.content.isLoaded) this.#endStart();
     else if (update instanceof KvsError) this.#noteFailedLoad(update);
     if (this.#isCurrent()) void this.cache?.check();
@@ -199,6 +219,7 @@ export class Follower {
 
   #report(error: KvsError | undefined): void {
     this.error = error;
+    if (!error && this.#logged.size) this.origin.warn(`the live copy of "${this.content.prefix}" is current again`);
     if (!error) this.#logged.clear();
     if (!error || this.#logged.has(kindOfError(error))) return;
     this.#logged.add(kindOfError(error));

@@ -29,12 +29,25 @@ export class Live {
   readonly #defaults: Map<string, unknown>;
   /** The names for the next call of the callback. */
   readonly #changed = new Set<string>();
+  /** Counts the publications that have changed a value. */
+  #version = 0;
+  readonly #snapshotVersions = new WeakMap<object, number>();
+  #refusedVersion: number | undefined;
   #isInUse = false;
   #hasAdvised = false;
 
   /** @internal */
   constructor(origin: Origin, prefix: string, options: LiveOptions) {
-    const view = { isBinding: false, update: (it: Publication) => this.#update(it), notify: () => this.#notify() };
+    const view = {
+      isBinding: false,
+      update: (publication: Publication) => this.#update(publication),
+      condition: () => ({
+        isBusy: !this.#isInUse,
+        isRefused: this.#refusedVersion === this.#version,
+        ageMs: this.ageMs,
+      }),
+      notify: () => this.#notify(),
+    };
     this.#follower = new Follower(origin, prefix, view, options);
     this.#options = options;
     this.#defaults = new Map(entriesOf(options.defaults ?? {}).map(([name, value]) => [name, clone(value)]));
@@ -50,7 +63,20 @@ export class Live {
   snapshot(): Map<string, unknown> {
     const names = new Set([...this.#follower.content.entries.keys(), ...this.#defaults.keys()]);
     names.delete("");
-    return new Map(Array.from(names, (name) => [name, this.get(name)]));
+    const snapshot = new Map(Array.from(names, (name) => [name, this.get(name)]));
+    this.#snapshotVersions.set(snapshot, this.#version);
+    return snapshot;
+  }
+
+  /**
+   * Reports that the application cannot use a result of `snapshot`, so that a rollout that checks its instances is
+   * undone. The refusal lasts until the next change, and affects neither the values nor `error`. It does nothing if the
+   * snapshot is outdated.
+   */
+  refuse(snapshot: ReadonlyMap<string, unknown>): void {
+    if (this.#snapshotVersions.get(snapshot) !== this.#version || this.#refusedVersion === this.#version) return;
+    this.#refusedVersion = this.#version;
+    this.#follower.warnOfRefusal();
   }
 
   /** The time since the copy was last known to be current. Up to two seconds are normal. */
@@ -74,6 +100,7 @@ export class Live {
       const hasFallback = Boolean(saved || this.#options.defaults);
       const isLoaded = await this.#follower.loadsWithin(hasFallback ? FIRST_PATIENCE : Infinity);
       if (!isLoaded && !hasFallback) throw this.#follower.unavailable();
+      if (!isLoaded) this.#follower.warnOfFallback(saved ? "its cache file" : "its defaults");
     });
     this.#isInUse = true;
     return this;
@@ -81,6 +108,7 @@ export class Live {
 
   #update({ names }: Publication): void {
     const { content, cache, callbacks } = this.#follower;
+    if (names.some(Boolean)) this.#version++;
     if (content.isLoaded) {
       this.#adviseToBind();
       const isBelow = ({ key }: { key: string }) => key !== content.prefix;

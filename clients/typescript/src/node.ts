@@ -1,6 +1,7 @@
 import { randomUUID, X509Certificate } from "node:crypto";
 import { existsSync } from "node:fs";
 import { mkdir, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
+import { hostname } from "node:os";
 import { dirname } from "node:path";
 import { env } from "node:process";
 import { setImmediate } from "node:timers/promises";
@@ -48,6 +49,7 @@ export function platform(settings: Settings): Platform {
     send: (url, message, signal) => pool.send(url, message, signal),
     needsProbe: (url) => pool.needsProbe(url),
     proxyFor: (url) => proxies.for(new URL(url))?.address,
+    instanceName: () => env.KVS_INSTANCE || hostname() || "browser",
     nextTurn: () => setImmediate(),
     load: async (file) => (existsSync(file) ? readFile(file, "utf8") : null),
     save,

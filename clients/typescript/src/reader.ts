@@ -1,5 +1,6 @@
 import type { Follower, Origin } from "./follower.js";
 import { Lapse } from "./lapses.js";
+import { RollCalls } from "./rollcall.js";
 import { Stream } from "./stream.js";
 import type { Transport } from "./transport.js";
 
@@ -24,14 +25,17 @@ async function read(transport: Transport, follower: Follower): Promise<never> {
     mergesReloads: () => content.mergesReloads,
   });
   if (content.position) stream.reload(content.position);
-  while (true) await followUntilRepositioned(stream, follower);
+  const rollCalls = new RollCalls(transport, follower, stream);
+  follower.reportFailedStart = (error) => rollCalls.reportFailedStart(error);
+  while (true) await followUntilRepositioned(stream, follower, rollCalls);
 }
 
-async function followUntilRepositioned(stream: Stream, follower: Follower): Promise<void> {
+async function followUntilRepositioned(stream: Stream, follower: Follower, rollCalls: RollCalls): Promise<void> {
   const { content } = follower;
   for await (const update of stream.follow(follower.signal)) {
     const wasResuming = content.isResuming;
     stream.forget(follower.receive(update, stream.cutOffAt, stream.staleAt));
+    if ("calls" in update && update.calls) rollCalls.answer(update.calls);
     if (content.isResuming && !wasResuming && content.position) return stream.rewind(content.position);
     // Permissions can also change at an offline edge, or a node that is cut off. One of 0.2 gives no position, and
     // would take writes back.

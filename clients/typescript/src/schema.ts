@@ -1,5 +1,5 @@
 import { Document } from "./document.js";
-import { describeIssues, describeThrown, type Issue, pathOf, pathsWithin } from "./issues.js";
+import { describeThrown, errorFor, type Issue, pathOf, pathsWithin } from "./issues.js";
 import { formatPath } from "./objects.js";
 import { isEntry } from "./values.js";
 
@@ -55,7 +55,7 @@ type Earlier = Record<"asText" | "unquoted", Map<string, Issue>>;
 /** A schema does not reveal its types. So the values that it rejects are converted, and it gets the document again. */
 function validate(document: Document, schema: Schema, earlier: Earlier): ReturnType<typeof convert> {
   const fail = (thrown: unknown): never => {
-    throw document.invalid(describeThrown(thrown, document));
+    throw document.invalid(describeThrown(thrown, document, schema));
   };
   const judge = (outcome: Outcome<unknown>) => {
     if (!outcome.issues) return { value: outcome.value };
@@ -63,7 +63,7 @@ function validate(document: Document, schema: Schema, earlier: Earlier): ReturnT
     if (document.removeNullsAt(Array.from(outcome.issues, pathsWithin).flat()))
       return validate(document, schema, earlier);
     const issues = Array.from(outcome.issues, (issue) => causeOf(issue, earlier));
-    throw document.invalid(describeIssues(issues, document));
+    throw errorFor(issues, document, schema);
   };
   let outcome: ReturnType<Schema["~standard"]["validate"]>;
   try {

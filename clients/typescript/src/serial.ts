@@ -12,6 +12,10 @@ export class Serial {
     readonly gather: () => Promise<void> | undefined = () => undefined,
   ) {}
 
+  get isIdle(): boolean {
+    return this.#state === "idle";
+  }
+
   get isRunning(): boolean {
     return this.#state === "running";
   }

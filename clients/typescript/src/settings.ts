@@ -34,6 +34,8 @@ export interface Platform extends Pick<Settings, "servers" | "token"> {
   needsProbe?(url: string): boolean;
   /** The address of the proxy for a server, without credentials. */
   proxyFor?(url: string): string | undefined;
+  /** The name of this process in the answer to a roll call. */
+  instanceName(): string;
   /** Resolves in a later turn of the event loop. */
   nextTurn(): Promise<void>;
   /** Returns null if nothing was saved under the name. */

@@ -20,8 +20,9 @@ export type Update =
   | { op: "restart" | "reload" }
   // A change that is not newer than an earlier one.
   | { op: "repeated"; key: string }
-  // The changes so far belong together. Unless they are whole, the node has more. `now` is the node's time.
-  | { op: "settled"; isWhole: boolean; now?: number; position?: string }
+  // The changes so far belong together. Unless they are whole, the node has more. `now` is the node's time,
+  // and `calls` has the ids of the open roll calls.
+  | { op: "settled"; isWhole: boolean; now?: number; position?: string; calls?: string[] }
   | { op: "heartbeat"; position?: string }
   | { op: "metadata" | "rights" | "other" };
 
@@ -77,6 +78,11 @@ export class Stream {
     this.#needsSession = cursor === "start";
     this.#orders = new Orders((key) => copy?.has(key) ?? false);
     this.#copy = copy;
+  }
+
+  /** The address of the present connection, or of the next one. */
+  get node(): string {
+    return this.#node;
   }
 
   /** Makes the next connection list all keys again, and report whether its node has the writes up to a cursor. */
@@ -149,7 +155,7 @@ export class Stream {
   #preferences(): string[] {
     if (!this.#copy) return [];
     const reload = this.cursor === "start" && this.#reloadFrom ? [`reload=${this.#reloadFrom}`] : [];
-    return ["settle=10", ...reload, ...(this.#copy.isStrict() ? ["handling=strict"] : [])];
+    return ["settle=10", "instance", ...reload, ...(this.#copy.isStrict() ? ["handling=strict"] : [])];
   }
 
   async #open(signal: AbortSignal): Promise<Reply> {
@@ -212,8 +218,8 @@ export class Stream {
         return this.#copy ? { op, cursor, lacks, isWhole: whole, now, position } : { op, cursor };
       }
       case "settled": {
-        const { whole, now } = parse<{ whole: boolean; now?: number }>(data);
-        return { op, isWhole: whole, now, position };
+        const { whole, now, calls } = parse<{ whole: boolean; now?: number; calls?: string[] }>(data);
+        return { op, isWhole: whole, now, position, calls: whole && Array.isArray(calls) ? calls : undefined };
       }
       case "metadata":
       case "rights":

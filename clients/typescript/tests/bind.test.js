@@ -69,7 +69,30 @@ for (const [vendor, s] of Object.entries({ zod: z, valibot: v })) {
       assert.doesNotMatch(message, /hunter2|a\\?"b|98765/);
     }
   });
+
+  test(`below secrets, an issue of ${vendor} has only the names that the schema declares`, async () => {
+    const secrets = s.optional(s.strictObject({ tokens: s.record(s.string(), s.array(s.number())), pin: s.number() }));
+    const values = { "shop/secrets/tokens/swordfish": ["a"], "shop/secrets/x1": 1 };
+    const message = await refusalOf(values, s.object({ secrets }));
+    assert.match(message, /field secrets\.tokens\.\*\[0\] of key shop\/secrets\/tokens\/\*: .*field secrets\.pin: /);
+    assert.doesNotMatch(message, /swordfish|x1/);
+  });
 }
+
+test("below secrets, only missing names are shown if the schema does not reveal its fields", async () => {
+  const issues = [
+    { message: "swordfish and an a-z are unknown", path: ["secrets", "swordfish"] },
+    { message: "required", path: ["secrets", "pin"] },
+    { message: "parsed", path: ["secrets", "an", "inner"] },
+  ];
+  assert.equal(
+    await refusalOf(
+      { shop: { secrets: { swordfish: 1, an: "{}", "a-z": 1 } } },
+      schemaOf(() => ({ issues })),
+    ),
+    `the configuration "shop" is invalid: field secrets.*: * and * * are unknown; field secrets.pin: required; field secrets.*.*: parsed`,
+  );
+});
 
 test("a text that fails a check of strings is reported for that check", async () => {
   assert.match(
@@ -115,7 +138,8 @@ test("an invalid change is logged once, and a return to the last document calls 
   for (const port of ["a", "b"]) await store.put("shop/port", port);
   assert.ok(config.error instanceof InvalidConfigError);
   await store.put("shop/port", text("80"));
-  assert.deepEqual([config.value === value, config.error, calls, log.length], [true, undefined, [], 1]);
+  assert.deepEqual([config.value === value, config.error, calls, log.length], [true, undefined, [], 2]);
+  assert.match(log.join("\n"), /from the store stays in use\n.* is valid again/);
 });
 
 test("a slow schema converts one content at a time, and ends with the newest", async () => {

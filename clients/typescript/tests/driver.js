@@ -8,7 +8,7 @@ import { parse, stringify } from "../dist/json.js";
 const emitter = new EventEmitter();
 const changed = on(emitter, "change");
 const calls = [];
-let client, fake, changes, live, bound, lastCopy, held, release;
+let client, fake, changes, live, bound, lastCopy, refuseLast, held, release, isThrowing;
 
 const Settings = z.object({
   name: z.string().min(1),
@@ -45,7 +45,14 @@ async function all(items, show) {
 
 function record(call) {
   calls.push(call);
+  if (isThrowing) throw new Error("the driver's callback throws");
   return held;
+}
+
+/** Returns a function that refuses the present value of a copy, or the one that is present now. */
+function refuser(copy, present) {
+  const first = present();
+  return (isOutdated) => copy.refuse(isOutdated ? first : present());
 }
 
 const commands = {
@@ -76,6 +83,7 @@ const commands = {
       return record({ names, values: valuesOf(copy) });
     };
     lastCopy = live = await (fake ?? client).live(key, { cache, defaults, onChange });
+    refuseLast = refuser(live, () => live.snapshot());
   },
   changed: async () => (await changed.next()).value[0],
   copy: () => ({
@@ -87,6 +95,7 @@ const commands = {
   async bind({ key, cache, defaults, untyped }) {
     const [source, options] = [fake ?? client, { cache, defaults, onChange: (value) => record({ value }) }];
     lastCopy = bound = await (untyped ? source.bind(key, options) : source.bind(key, Settings, options));
+    refuseLast = refuser(bound, () => bound.value);
   },
   bound() {
     const { value, error } = bound;
@@ -98,6 +107,10 @@ const commands = {
     });
   },
   release: () => release(),
+  refuse: (c) => refuseLast(c.outdated),
+  throw(c) {
+    isThrowing = c.on;
+  },
   calls: () => calls,
   close: () => lastCopy.close(),
   async decode(c) {
