@@ -1,6 +1,7 @@
 """Roll calls at a real node."""
 
 import json
+from collections.abc import Callable
 from typing import Any
 
 from cluster import eventually
@@ -44,10 +45,15 @@ class RollCalls:
         eventually(lambda: answers.append(self.ask()) or answers[-1]["state"] != "busy")
         return {name: value for name, value in answers[-1].items() if name not in ("name", "prefixes", "uptime", "age")}
 
-    def tally(self) -> Json:
-        """Holds a roll call until it is complete, and returns what the nodes have counted for the user `app`."""
-        path, results = f"{self.path}?id={self.start()}", []
-        eventually(
-            lambda: results.append(json.loads(self.proxy.node.request("GET", path)[1])) or results[-1]["complete"]
-        )
-        return results[-1]["users"]["app"]
+    def tally(self, until: Callable[[Json], bool] = lambda result: result["complete"]) -> Json:
+        """Holds a roll call, and returns what the nodes have counted for the user `app`."""
+        path, result = f"{self.path}?id={self.start()}", {}
+
+        def is_done() -> bool:
+            status, text = self.proxy.node.request("GET", path)
+            assert status == 200, f"{text} after {result}"
+            result.update(json.loads(text))
+            return until(result)
+
+        eventually(is_done)
+        return result["users"]["app"]

@@ -40,7 +40,8 @@ def test_a_subscriber_answers_with_its_name_and_is_counted(
     connect: Connect, proxy: Proxy, calls: RollCalls, key: str, kind: str, name: str
 ) -> None:
     client, before_start = connect(proxy, instance=name), time.monotonic()
-    client.put(f"{key}/port", value=81)
+    # The write begins a session, which an answer must not carry.
+    client.put(f"{key}-beside", value=1)
     client.call(kind, f"{key}/")
     assert "instance" in preferences_of_last_stream(proxy)
     after_start = time.monotonic()
@@ -192,6 +193,7 @@ def test_a_start_that_fails_for_invalid_content_is_reported(
     body = proxy.answers[-1][0]
     assert body.keys() == {"instances"}
     assert [{name: row[name] for name in row.keys() - {"name", "age"}} for row in body["instances"]] == [failed]
-    assert calls.tally()["failed"] >= 1
+    # The proxy keeps the streams of the closed bindings open for a moment, so this roll call may never be complete.
+    calls.tally(until=lambda result: result["users"].get("app", {}).get("failed", 0) > 0)
     proxy.answer_faults = [hang]
     start()
