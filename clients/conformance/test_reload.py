@@ -17,8 +17,9 @@ def test_a_copy_loses_and_regains_the_keys_that_a_mode_hides(client, cluster, pr
     client.live(key)
     for mode, values in [(PRIVATE, {"open": 1}), (PUBLIC, {"open": 1, "secret/a": 1})]:
         cluster.write("PUT", f"/kv/{key}/secret/_metadata", mode)
-        # The client gets no event for metadata that it may not read, and would reload only after 10 minutes.
-        cluster.write("PUT", f"/kv/{key}/open/_metadata", PUBLIC)
+        if is_old_node:
+            # It sends no event for metadata that the client may not read, so a reload would take 10 minutes.
+            cluster.write("PUT", f"/kv/{key}/open/_metadata", PUBLIC)
         assert (client.changed(), client.values()) == (["secret/a"], values)
 
 
