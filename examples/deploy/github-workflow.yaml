@@ -61,9 +61,10 @@ jobs:
       - name: Apply
         # For encrypted files, install sops, and set SOPS_AGE_KEY from a secret of the production environment.
         # GitHub's token expires within minutes, so it is exchanged for a KVS token that outlasts the checks.
+        # --for is the time for which the `instances` of each stage in kvs-apply.yaml must keep running.
         # With `exec`, the signal of a cancelled job reaches kvs, which then undoes the rollout.
         # kvs reads the commit message from Git. Do not interpolate it here, where the shell could run it as code.
         run: |
           KVS_TOKEN=$(kvs token create --ttl 1h --token-file "$RUNNER_TEMP/identity")
           export KVS_TOKEN
-          exec kvs apply config --yes --check ./healthy --for 10m
+          exec kvs apply config --yes --for 10m

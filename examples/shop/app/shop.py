@@ -2,23 +2,22 @@
 
     python shop.py ENVIRONMENT PLACE PORT
 
-GET / returns the front page, GET /pricing returns the pricing in use, and POST /orders places an order.
+GET / returns the front page, and POST /orders places an order.
 The library takes the address of the node from KVS_SERVER, and the token from the file in KVS_TOKEN_FILE.
 """
 
 import argparse
 import hashlib
-import json
 import logging
 import uuid
 from collections.abc import Callable
-from dataclasses import asdict, dataclass, field
+from dataclasses import dataclass, field
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import kvs  # type: ignore[import-not-found, unused-ignore]
 
-# The schema accepts more currencies than these. The tutorial uses that gap to make a check fail.
+# The schema accepts more currencies than these. The tutorial uses that gap to make the shop refuse a deployment.
 SYMBOLS = {"EUR": "€", "USD": "$"}
 
 
@@ -27,6 +26,10 @@ class Pricing:
     cents: int
     currency: str
     discount: int
+
+    def __post_init__(self) -> None:
+        if self.currency not in SYMBOLS:
+            raise ValueError("the shop has no symbol for this currency")
 
     def price(self) -> str:
         return f"{SYMBOLS[self.currency]}{self.cents * (100 - self.discount) / 10_000:.2f}"
@@ -72,9 +75,6 @@ class Shop:
             f"password #{settings.secrets.database.fingerprint()}",
         ])
 
-    def pricing(self) -> str:
-        return json.dumps(asdict(self.config.value.pricing), separators=(",", ":"), sort_keys=True)
-
     def order(self) -> str:
         price = self.config.value.pricing.price()
         # Each order has a key of its own, so orders at different places never conflict.
@@ -85,7 +85,7 @@ class Shop:
 def serve(shop: Shop, port: int) -> None:
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
-            self.route({"/": shop.front_page, "/pricing": shop.pricing})
+            self.route({"/": shop.front_page})
 
         def do_POST(self) -> None:
             self.route({"/orders": shop.order})
