@@ -3,6 +3,7 @@
 import { useEffect, useRef } from "preact/hooks";
 import { keyRoute } from "../api/client";
 import type { Delivery, Deployment } from "../api/types";
+import { Instances } from "../deployments/instances";
 import { isUnchecked } from "../deployments/state";
 import { useApi, usePage } from "../ui/context";
 import { Dialog } from "../ui/dialog";
@@ -152,7 +153,10 @@ export function DeliveryDialog({ deployment, onClose }: { deployment: Deployment
           />
         </div>
       )}
-      <Command lines={() => readLines(identity, deployment, "status")} />
+      <div class="row">
+        <Command lines={() => readLines(identity, deployment, "status")} />
+      </div>
+      <Instances deployment={deployment} />
     </Dialog>
   );
 }

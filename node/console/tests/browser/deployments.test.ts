@@ -311,7 +311,7 @@ test("the command lines show deployments and roll them back", async () => {
   for (const line of await lines(entry(page, "Open the shop"))) expect(run(node, line, ci)).toContain("d-good");
   await bad(page).getByText("Nodes: 1 of 1").waitFor();
   await bad(page).getByRole("button", { name: "Show the delivery" }).click();
-  for (const line of await lines(dialog)) expect(run(node, line, ci)).toContain("d-bad");
+  for (const line of await lines(dialog.locator(".content > .row"))) expect(run(node, line, ci)).toContain("d-bad");
   await close(page);
   for (const at of [0, 1]) {
     for (const [name, title, button] of [
