@@ -40,7 +40,8 @@ impl AuthenticatedUser {
             sub: rights.user,
             scopes: rights.scopes.clone(),
             iat: UnixSeconds::of(now),
-            exp: UnixSeconds(UnixSeconds::of(now).0 + 1),
+            // The decision reads the clock again, and must not find a token that has expired.
+            exp: UnixSeconds(UnixSeconds::of(now).0 + 24 * 60 * 60),
             jti: TokenId::new(Uuid::nil()),
         };
         Self::new(name, rights, KeyId::none(), claims)
@@ -253,5 +254,22 @@ impl Caller {
             _ => now,
         };
         access::authorize_all(self.settings, &caller, actions, resource, now)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hypothetical_user_does_not_expire_while_its_rights_are_explained() {
+        let rights =
+            Rights { user: UserId::new(Uuid::nil()), groups: Vec::new(), scopes: ScopeSet::EMPTY };
+        let user = AuthenticatedUser::hypothetical("bob".parse().unwrap(), rights, UnixMillis(999));
+        let settings = AccessSettings { auth: true, anonymous_read: false, anonymous_write: false };
+        let (caller, key) = (Caller::of_user(Arc::new(user), settings), Key::client("a").unwrap());
+        let decision =
+            caller.decide(Action::Delete, &Resource::unwritten(&key), UnixMillis(60_000));
+        assert_eq!(decision.reason().rule(), "scope");
     }
 }
