@@ -30,6 +30,7 @@ pub(crate) mod live;
 pub(crate) mod node;
 pub(crate) mod past;
 pub(crate) mod retry;
+mod roll_calls;
 mod schemas;
 mod servers;
 mod session;

@@ -33,6 +33,8 @@ mod private_file;
 mod selection;
 mod sse;
 
+#[doc(hidden)]
+pub use client::live::instance::Acceptance;
 pub use client::{
     Client,
     changes::ChangesQuery,

@@ -13,6 +13,7 @@ mod conflict;
 mod deployment;
 mod deployment_intent;
 mod error_code;
+mod instances;
 mod list;
 mod metadata;
 mod names;
@@ -88,6 +89,10 @@ pub mod full {
         Delivery, Deployment, DeploymentDetails, DeploymentLimits, DeploymentRequest, WithheldKey,
     };
     pub use super::deployment_intent::{CheckResult, DeploymentIntent, DeploymentKind, LastStage};
+    pub use super::instances::{
+        ANY_EDGE, CONFIG_MAPS_USER, Instance, InstanceNeed, InstanceState, RefusalReason, RollCall,
+        RollCallAnswer, RollCallNode, RollCallRequest, UserInstances,
+    };
     pub use super::list::Revision;
     pub use super::node_problem::NodeProblem;
     pub use super::operator::{Duties, DutyOrder, DutyRequest};

@@ -10,6 +10,7 @@
 //! | `values`, `metadata`, `history`, `erasure`, `rules`, `schemas` | read and change single records |
 //! | `transfer`, `delete`, `rollback`, `import`, `merge` | work on many keys: copies and moves, deletes, rollbacks, files, other stores |
 //! | `deployment` | writes, lists and reverts deployments, and reports their delivery |
+//! | `roll_call` | asks running subscribers whether they have accepted the present values |
 //! | `cluster` | administers this node and its cluster |
 //! | `hub` | answers the edges of this store |
 
@@ -31,6 +32,7 @@ pub(crate) mod key_access;
 pub(crate) mod merge;
 pub(crate) mod metadata;
 pub(crate) mod rate_limit;
+pub(crate) mod roll_call;
 pub(crate) mod rollback;
 pub(crate) mod room;
 pub(crate) mod rules;

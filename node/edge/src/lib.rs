@@ -15,6 +15,8 @@ pub mod invitation;
 pub mod message;
 pub mod mirror;
 pub mod receipt;
+#[doc(hidden)]
+pub mod roll_call;
 pub mod status;
 
 /// Whether `key` is `prefix` or below it.

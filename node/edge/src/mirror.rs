@@ -39,7 +39,7 @@ use std::time::Duration;
 use kvs_types::{Timestamp, UnixMillis};
 
 use self::assignment::Transition;
-use self::compare::{COMPARE_SOON, Phase};
+use self::compare::Phase;
 use self::confirm::Stored;
 use self::copy::{Corrections, Unsent};
 pub use self::fork::{Journal, Journals};
@@ -331,7 +331,7 @@ impl<H: Host> Mirror<H> {
         }
         for prefix in metadata {
             if let Some(at) = self.followed(&prefix) {
-                self.phases[at].compare_within(COMPARE_SOON, &mut self.host);
+                self.phases[at].note_new_modes(&mut self.host);
             }
         }
         let is_whole = self.settle(entries, settlement).await?;

@@ -11,6 +11,8 @@ mod open;
 mod pools;
 mod read;
 mod readers;
+#[doc(hidden)]
+pub mod roll_calls;
 pub mod schemas;
 mod short_lists;
 mod tasks;
@@ -30,6 +32,7 @@ use kvs_storage::clock::NodeClock;
 use kvs_storage::digest::Digest;
 use kvs_storage::local::{self, Identity, LogEpochs};
 use kvs_storage::quotas::Quotas;
+use kvs_storage::records::access_changes::AccessChanges;
 use kvs_storage::records::{KeyLists, MetaKeys};
 use kvs_storage::store::{Flush, Store};
 use kvs_storage::writer::{AtomicResult, RecentWrites, SubmitError, Write, WriteResult, Writer};
@@ -40,6 +43,7 @@ use self::attempts::RecordLocks;
 use self::deployments::Deployments;
 use self::edges::Edges;
 use self::readers::Readers;
+use self::roll_calls::RollCalls;
 use self::schemas::Schemas;
 use crate::audit::Audit;
 use crate::auth::Authenticator;
@@ -79,6 +83,8 @@ pub struct Database {
     schemas: Arc<Schemas>,
     edges: Arc<Edges>,
     deployments: Arc<Deployments>,
+    roll_calls: Arc<RollCalls>,
+    access_changes: Arc<AccessChanges>,
     admin: AdminState,
     /// When this process opened the store, by both clocks.
     started: UnixMillis,
@@ -281,6 +287,16 @@ impl Database {
 
     pub fn deployments(&self) -> &Deployments {
         &self.deployments
+    }
+
+    #[doc(hidden)]
+    pub const fn roll_calls(&self) -> &Arc<RollCalls> {
+        &self.roll_calls
+    }
+
+    #[doc(hidden)]
+    pub fn access_changes(&self) -> &AccessChanges {
+        &self.access_changes
     }
 
     pub const fn pools(&self) -> &Pools {

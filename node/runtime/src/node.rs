@@ -10,6 +10,7 @@ pub mod loaded;
 mod misdated;
 pub mod problems;
 mod receipts;
+mod roll_calls;
 pub mod running;
 pub mod sessions;
 

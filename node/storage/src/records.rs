@@ -1,5 +1,7 @@
 //! Reads records for clients, with their permissions.
 
+#[doc(hidden)]
+pub mod access_changes;
 mod acl;
 mod changes;
 mod changes_cursor;
@@ -22,6 +24,8 @@ mod page;
 mod past;
 mod past_store;
 mod recent;
+#[doc(hidden)]
+pub mod roll_calls;
 mod search;
 mod subtree;
 mod text_prefix;

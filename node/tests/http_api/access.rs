@@ -10,6 +10,7 @@ mod erasure;
 mod escalation;
 mod harness;
 mod identities;
+mod instances;
 mod issuer;
 mod kubernetes;
 mod lists;

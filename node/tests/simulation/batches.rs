@@ -2,6 +2,8 @@
 //!
 //! The law: no content that is marked whole has half of a batch. If it has one write of a batch, it has all others or later
 //! writes to their keys, unless those are on no disk any more. And once the faults end, every watcher is whole again.
+//!
+//! The law of roll calls: no watcher gets a marker before the writes that its call names, with the same exception.
 
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -9,8 +11,10 @@ use std::time::Duration;
 
 use kvs_core::engine::Phase;
 use kvs_core::{
-    Body, Command, Condition, ContentType, Head, Key, RecordId, Timestamp, Value, VersionId, codec,
+    Body, Command, Condition, ContentType, Head, Key, NodeId, RecordId, Timestamp, Value,
+    VersionId, codec,
 };
+use kvs_node::storage::records::roll_calls::{Call, MarkerPosition};
 use kvs_node::storage::store::{Column, Read as _};
 use kvs_node::storage::writer::Write;
 use rand::RngExt as _;
@@ -21,7 +25,7 @@ use crate::ledger;
 use crate::seeds::each_seed;
 use crate::sites::{HEALING_TIME, SECOND};
 use crate::trials::TOMBSTONE_RETENTION;
-use crate::watchers::Watcher;
+use crate::watchers::{Watcher, log_of};
 use crate::world::World;
 
 /// The keys of single writes, and as many more. So batches are overwritten in part, and some of their keys are new.
@@ -35,12 +39,25 @@ const MILLISECOND: Duration = Duration::from_millis(1);
 
 type Batch = Rc<[(Key, Head)]>;
 
+/// A roll call that follows a batch, as one node asks it.
+struct Marker {
+    batch: Batch,
+    /// The node and its start.
+    log: (NodeId, u64),
+    position: MarkerPosition,
+}
+
 struct Trial {
     world: World,
     /// The batch of each write.
     batches: HashMap<VersionId, Batch>,
     /// Each with the machine that it uses.
     watchers: Vec<(Watcher, usize)>,
+    /// The newest batch, which the next roll call names.
+    last_batch: Option<Batch>,
+    /// By the numbers of the watchers that have yet to get them.
+    markers: HashMap<usize, Marker>,
+    delivered_markers: u32,
     whole: u32,
     /// How often a watcher had half of a batch at the end of a log. Without the proof, it would have shown that.
     halves: u32,
@@ -57,6 +74,9 @@ impl Trial {
             world,
             batches: HashMap::new(),
             watchers,
+            last_batch: None,
+            markers: HashMap::new(),
+            delivered_markers: 0,
             whole: 0,
             halves: 0,
             horizon: Timestamp::MIN,
@@ -89,6 +109,7 @@ impl Trial {
         let writes = keys.iter().map(write).collect();
         let batch: Batch = self.world.write_atomic(at, writes).into();
         self.batches.extend(batch.iter().map(|(_, head)| (head.uuid, batch.clone())));
+        self.last_batch = Some(batch);
     }
 
     fn write_randomly(&mut self) {
@@ -105,6 +126,17 @@ impl Trial {
 
     /// A write that the watcher lacks, although it has another one of the same batch.
     fn missing_write(&self, watcher: &Watcher) -> Option<(Key, Head)> {
+        self.missing_of(
+            watcher,
+            watcher.last_writes().filter_map(|head| self.batches.get(&head.uuid)),
+        )
+    }
+
+    fn missing_of<'a>(
+        &self,
+        watcher: &Watcher,
+        batches: impl Iterator<Item = &'a Batch>,
+    ) -> Option<(Key, Head)> {
         let (world, horizon) = (&self.world, self.horizon);
         let is_missing = |(key, head): &&(Key, Head)| {
             if watcher.last_write(key).is_some_and(|known| known.rank() >= head.rank()) {
@@ -116,7 +148,6 @@ impl Trial {
             world.machines.iter().any(|machine| has(&machine.disk))
                 && !world.ledger.may_be_gone(&row, head, horizon)
         };
-        let batches = watcher.last_writes().filter_map(|head| self.batches.get(&head.uuid));
         batches.flat_map(|batch| batch.iter()).find(is_missing).cloned()
     }
 
@@ -127,8 +158,11 @@ impl Trial {
         }
         let mut watchers = std::mem::take(&mut self.watchers);
         for (number, (watcher, at)) in watchers.iter_mut().enumerate() {
+            self.ask(number, *at);
             for _ in 0..pages {
                 let is_at_end = self.world.watch(watcher, *at);
+                self.check_marker(number, watcher)
+                    .map_err(|error| format!("watcher {number} on {at} {error}"))?;
                 if is_at_end || watcher.is_whole {
                     self.check(watcher)
                         .map_err(|error| format!("watcher {number} on {at} {error}"))?;
@@ -138,6 +172,46 @@ impl Trial {
         }
         self.watchers = watchers;
         Ok(self.watchers.iter().all(|(watcher, _)| watcher.is_whole))
+    }
+
+    /// Lets the node of a watcher hold a roll call for the newest batch, if it has that.
+    fn ask(&mut self, number: usize, at: usize) {
+        let now = self.world.clock(at).time;
+        let node = self.world.machines[at]
+            .node
+            .as_ref()
+            .filter(|_| self.world.phase(at) == Some(Phase::Serving));
+        let (Some(present), Some(batch)) =
+            (node.map(|node| node.present(now)), self.last_batch.clone())
+        else {
+            return;
+        };
+        if self.markers.get(&number).is_none_or(|marker| marker.log != log_of(&present)) {
+            let last = batch.iter().map(|(_, head)| (head.origin.node, head.timestamp)).max();
+            let call = Call { writes: last.into_iter().collect(), ..Call::default() };
+            let marker = call.marker_position(&present).map(|position| Marker {
+                batch,
+                log: log_of(&present),
+                position,
+            });
+            self.markers.remove(&number);
+            self.markers.extend(marker.map(|marker| (number, marker)));
+        }
+    }
+
+    fn check_marker(&mut self, number: usize, watcher: &Watcher) -> Result<(), String> {
+        let Some(marker) = self.markers.get(&number).filter(|it| watcher.has_reached(it.position))
+        else {
+            return Ok(());
+        };
+        if let Some((key, head)) = self.missing_of(watcher, [&marker.batch].into_iter()) {
+            let error =
+                format!("gets a marker at {:?}, but lacks {head:?} of {key}", self.world.now);
+            return Err(self.world.with_log(&error));
+        }
+        self.markers.remove(&number);
+        self.delivered_markers += 1;
+        Ok(())
     }
 
     fn check(&mut self, watcher: &Watcher) -> Result<(), String> {
@@ -192,7 +266,8 @@ impl Trial {
         self.world.forget_lost_members();
         self.watchers.push((Watcher::default(), 0));
         self.run_until_whole(SECOND / 2, 2 * Duration::from_mins(1))?;
-        Ok(format!("{} whole states, {} halves held back", self.whole, self.halves))
+        let Self { whole, halves, delivered_markers, .. } = self;
+        Ok(format!("{whole} whole states, {halves} halves held back, {delivered_markers} markers"))
     }
 
     fn use_node(&mut self, node: usize) {
@@ -239,6 +314,7 @@ fn no_whole_state_has_half_of_a_batch() {
         let count = 2 + usize::try_from(seed % 3).unwrap();
         let mut trial = Trial::of_cluster(seed, count, retention(seed))?;
         trial.run(20 * SECOND, true)?;
+        trial.world.expect(trial.delivered_markers > 0, "watchers get markers")?;
         trial.finish()
     });
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use kvs_core::engine::Phase;
 use kvs_core::{Head, Key, NodeId, Prefix, RecordId, VersionId};
 use kvs_node::storage::caller::Caller;
+use kvs_node::storage::records::roll_calls::MarkerPosition;
 use kvs_node::storage::records::{
     Change, Changes, ChangesCursor, Cursor as _, KeyLists, MetaKeys, Operation, Present,
     SharedChange, SharedProgress, View,
@@ -94,7 +95,7 @@ impl Stream {
     }
 }
 
-const fn log_of(present: &Present) -> (NodeId, u64) {
+pub(crate) const fn log_of(present: &Present) -> (NodeId, u64) {
     (present.node, present.position.log_epoch)
 }
 
@@ -106,6 +107,11 @@ impl Watcher {
     /// The version of a key's last change, also if that is a delete.
     pub(crate) fn last_write(&self, key: &Key) -> Option<&Head> {
         Some(&self.known.get(key.as_str())?.1)
+    }
+
+    /// Whether its last page is one that the marker of a roll call may follow.
+    pub(crate) fn has_reached(&self, marker: MarkerPosition) -> bool {
+        self.is_whole && self.position.as_ref().is_some_and(|cursor| marker.is_reached_by(cursor))
     }
 
     pub(crate) fn last_writes(&self) -> impl Iterator<Item = &Head> {

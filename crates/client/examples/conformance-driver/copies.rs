@@ -59,6 +59,8 @@ pub(crate) struct Copies {
     calls: watch::Sender<Calls>,
     /// How many calls the command `changed` has returned.
     reported: usize,
+    /// Refuses the present value, or with `true` the first one.
+    refuse: Option<Box<dyn Fn(bool)>>,
 }
 
 enum Last {
@@ -74,9 +76,9 @@ struct Calls {
 }
 
 impl Copies {
-    pub(crate) const COMMANDS: [&str; 11] = [
+    pub(crate) const COMMANDS: [&str; 12] = [
         "live", "bind", "copy", "bound", "changed", "calls", "hold", "release", "close", "fake",
-        "update",
+        "update", "refuse",
     ];
 
     pub(crate) async fn run(&mut self, c: &Command, client: Option<&Client>) -> Outcome {
@@ -91,6 +93,7 @@ impl Copies {
             ("hold" | "release", ..) => {
                 self.calls.send_modify(|calls| calls.is_held = c.op == "hold");
             }
+            ("refuse", ..) => self.refuse.as_ref().expect("a copy")(c.outdated),
             ("close", ..) => self.close().await,
             ("fake", ..) => self.fake = Some(FakeStore::new(values(c.values.as_ref()))?),
             ("update", Some(fake), _) if c.values.is_none() => fake.delete(&c.key)?,
@@ -102,6 +105,7 @@ impl Copies {
 
     async fn start(&mut self, c: &Command, source: &impl Source) -> Outcome {
         self.callback.shutdown().await;
+        self.refuse = None;
         self.last = Some(match (c.op.as_str(), c.untyped) {
             ("live", _) => Last::Live(self.live(c, source).await?),
             (_, false) => Last::Typed(self.bind(c, source).await?),
@@ -123,6 +127,10 @@ impl Copies {
             builder = builder.defaults(values(c.defaults.as_ref()));
         }
         let live = Arc::new(builder.await?);
+        let (own, first) = (live.clone(), live.snapshot());
+        self.refuse = Some(Box::new(move |is_outdated| {
+            own.refuse(&if is_outdated { first.clone() } else { own.snapshot() });
+        }));
         let (own, calls) = (live.clone(), self.calls.clone());
         self.callback.spawn(async move {
             loop {
@@ -146,6 +154,10 @@ impl Copies {
             builder = builder.defaults(defaults);
         }
         let bound = builder.await?;
+        let (own, first) = (bound.clone(), bound.value());
+        self.refuse = Some(Box::new(move |is_outdated| {
+            own.refuse(&if is_outdated { first.clone() } else { own.value() });
+        }));
         let (own, calls) = (bound.clone(), self.calls.clone());
         self.callback.spawn(async move {
             while let Some(value) = own.changed().await {
@@ -163,6 +175,7 @@ impl Copies {
 
     async fn close(&mut self) {
         self.callback.shutdown().await;
+        self.refuse = None;
         match self.last.take().expect("a copy") {
             Last::Live(live) => Arc::into_inner(live).expect("the only owner").close().await,
             Last::Typed(bound) => bound.close().await,

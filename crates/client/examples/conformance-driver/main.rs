@@ -48,6 +48,7 @@ struct Command {
     defaults: Option<BTreeMap<String, Json>>,
     values: Option<BTreeMap<String, Json>>,
     untyped: bool,
+    outdated: bool,
     timeout: u64,
     items: Vec<Self>,
 }

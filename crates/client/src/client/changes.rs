@@ -76,6 +76,11 @@ impl ChangesQuery {
         Ok(url)
     }
 
+    /// The prefixes as a request has them.
+    pub(super) fn shortened(&self) -> Vec<String> {
+        self.requested_paths().iter().map(|path| path.join("/")).collect()
+    }
+
     /// The segments of the prefixes that are not below another one. The longest are shortened until all fit into a request.
     fn requested_paths(&self) -> Vec<Vec<&str>> {
         let mut paths: Vec<Vec<&str>> =

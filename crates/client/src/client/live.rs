@@ -9,6 +9,7 @@ mod cache;
 pub(crate) mod error;
 pub(crate) mod fake;
 mod follower;
+pub(crate) mod instance;
 mod replica;
 pub(crate) mod source;
 mod start;
@@ -28,7 +29,7 @@ use serde::de::DeserializeOwned;
 use uuid::Uuid;
 
 use self::start::{Origin, Request};
-use self::state::Kind;
+use self::state::{Kind, State};
 use self::tasks::Tasks;
 use super::Client;
 use crate::{ClientError, TreeItem, Value};
@@ -118,7 +119,20 @@ impl Live {
 
     /// All entries at one moment. A default has the nil id and the timestamp 0.
     pub fn snapshot(&self) -> BTreeMap<String, TreeItem> {
-        let state = self.tasks.shared.read();
+        self.entries(&self.tasks.shared.read())
+    }
+
+    /// Reports that the application cannot use the values of a snapshot. Until one of them changes, roll calls list this copy
+    /// as refusing, which undoes a checked deployment. Does nothing if the snapshot is outdated.
+    pub fn refuse(&self, snapshot: &BTreeMap<String, TreeItem>) {
+        self.tasks.shared.update(|state| {
+            if self.entries(state) == *snapshot {
+                state.refuse();
+            }
+        });
+    }
+
+    fn entries(&self, state: &State) -> BTreeMap<String, TreeItem> {
         let defaults = self.defaults.iter();
         let defaults =
             defaults.map(|(name, value)| (name, default(state.replica.prefix(), name, value)));

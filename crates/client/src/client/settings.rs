@@ -136,7 +136,7 @@ fn parse_urls(list: &str) -> Result<Vec<Url>, ClientError> {
     })
 }
 
-fn variable<T: From<String>>(name: &str) -> Option<T> {
+pub(super) fn variable<T: From<String>>(name: &str) -> Option<T> {
     std::env::var(name).ok().filter(|text| !text.is_empty()).map(T::from)
 }
 

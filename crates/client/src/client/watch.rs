@@ -92,6 +92,8 @@ pub struct Watch {
     pub(super) node_time: Option<(u64, Instant)>,
     /// The age that an edge has reported for the keys on this connection, and when that arrived.
     pub(super) stale: Option<(Duration, Instant)>,
+    /// The ids of the roll calls that have arrived with the last marks.
+    pub(super) calls: Vec<String>,
     via: Option<Via>,
     shown: Shown,
 }
@@ -131,6 +133,7 @@ impl Client {
             standing: Standing::default(),
             node_time: None,
             stale: None,
+            calls: Vec::new(),
             via: None,
             shown: Shown::default(),
         };
@@ -329,7 +332,7 @@ impl Watch {
             self.standing.note(&event).map_err(|error| error.to_string())?;
             if let Some(preferences) = &self.query.copying
                 && let Some((mut mark, now)) =
-                    Mark::decode(&event).map_err(|error| error.to_string())?
+                    Mark::decode(&event, &mut self.calls).map_err(|error| error.to_string())?
             {
                 // A node of 0.2 does not report that it is behind.
                 if let Mark::CaughtUp { lacks, .. } = &mut mark

@@ -15,6 +15,8 @@ const DISTINCTIVE_LENGTH: usize = 4;
 #[derive(Clone, Debug)]
 pub struct DecodeError {
     path: Vec<String>,
+    /// Those names of the path that are known to come from the type, and not from the document.
+    declared: Vec<String>,
     reason: String,
     /// Whether the reason is the type's own text, which may still quote values.
     may_quote: bool,
@@ -55,10 +57,28 @@ impl DecodeError {
     pub(crate) fn new(reason: impl Into<String>) -> Self {
         Self {
             path: Vec::new(),
+            declared: Vec::new(),
             reason: reason.into(),
             may_quote: false,
             suspect: Suspect::Nothing,
         }
+    }
+
+    /// As [`Self::field`], without the names that may be secrets. `is_secret` is whether the whole document is one.
+    pub(crate) fn public_field(&self, mut is_secret: bool) -> String {
+        let names = self.path.iter().map(|name| {
+            let is_hidden = is_secret && !self.declared.contains(name);
+            is_secret |= name == kvs_types::secret::SEGMENT;
+            if is_hidden { "*" } else { name }
+        });
+        names.collect::<Vec<_>>().join("/")
+    }
+
+    /// Notes that the type has these fields, one of which may begin the path.
+    pub(super) fn declaring(mut self, fields: &[&str]) -> Self {
+        self.declared
+            .extend(self.path.first().filter(|name| fields.contains(&name.as_str())).cloned());
+        self
     }
 
     pub(super) fn within(mut self, path: &[&str]) -> Self {
@@ -171,7 +191,7 @@ impl de::Error for DecodeError {
     }
 
     fn missing_field(name: &'static str) -> Self {
-        Self::new("the field is missing").within(&[name])
+        Self::new("the field is missing").within(&[name]).declaring(&[name])
     }
 
     fn duplicate_field(name: &'static str) -> Self {

@@ -172,13 +172,13 @@ impl<'de> Deserializer<'de> for Reader<'de> {
     fn deserialize_struct<V: Visitor<'de>>(
         self,
         _: &'static str,
-        _: &'static [&'static str],
+        fields: &'static [&'static str],
         visitor: V,
     ) -> Outcome<V::Value> {
         match self.parsed().0 {
             Document::List(_) => Err(DecodeError::invalid_type(Unexpected::Seq, &visitor)),
             Document::Bytes(_) => Err(DecodeError::invalid_type(Unexpected::Bytes(&[]), &visitor)),
-            _ => self.deserialize_map(visitor),
+            _ => self.deserialize_map(visitor).map_err(|error| error.declaring(fields)),
         }
     }
 

@@ -7,6 +7,7 @@ use serde_json::value::RawValue;
 use uuid::Uuid;
 
 use super::deployment_intent::{CheckResult, DeploymentIntent, DeploymentKind, LastStage};
+use super::instances::InstanceNeed;
 use super::{BatchItem, Problem, Stored};
 
 /// The most keys that an atomic batch or a deployment changes.
@@ -61,6 +62,9 @@ pub struct DeploymentRequest {
     /// The last stage that the rollout is going to change after this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_stage: Option<LastStage>,
+    /// What its check expects of the instances of each user, in up to 1 MiB. Nodes before 0.5 refuse this.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub instances: BTreeMap<String, InstanceNeed>,
 }
 
 /// The record of a deployment.
@@ -168,6 +172,9 @@ pub struct DeploymentDetails {
     pub deployment: Deployment,
     /// Its changes to the keys that the caller may read.
     pub changes: Vec<DeploymentChange>,
+    /// What its check expects of the instances of each user. Callers who may not start a roll call do not see this.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub instances: BTreeMap<String, InstanceNeed>,
 }
 
 /// What a deployment would do.

@@ -7,6 +7,7 @@ pub(super) mod consul;
 pub(super) mod deployments;
 pub(super) mod edges;
 pub(super) mod history;
+pub(super) mod instances;
 pub(super) mod keys;
 pub(super) mod node;
 pub(super) mod operator;
@@ -142,6 +143,20 @@ pub static ROUTES: &[Route] = &[
         .access(READ)
         .without_root()
         .describe(deployments::describe_delivery),
+    Route::post("start_roll_call", "/kv/{prefix}/_roll-calls", Endpoint::Prefix(&instances::start))
+        .access(READ)
+        .body(BodyRule::Value)
+        .without_root()
+        .describe(instances::describe_start),
+    Route::get("read_roll_call", "/kv/{prefix}/_roll-calls", Endpoint::Prefix(&instances::read))
+        .access(READ)
+        .without_root()
+        .describe(instances::describe_read),
+    // It uses up no rate limit, since the answers of many instances would otherwise lock their user out.
+    Route::post("answer_roll_call", "/api/instances", Endpoint::Plain(&instances::answer))
+        .access(Access::EachItem)
+        .body(BodyRule::Value)
+        .describe(instances::describe_answer),
     Route::get("list_retentions", "/kv/{prefix}/_retention", Endpoint::Prefix(&retention::list))
         .access(READ)
         .describe(retention::describe_list),

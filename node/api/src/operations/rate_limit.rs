@@ -12,14 +12,25 @@ use super::{ClientAddress, Context, Error};
 
 /// A caller has exceeded a rate limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("{}; try again in {} s", describe(*.kind, .limit), whole_seconds(.exceeded.retry_in))]
+#[error(
+    "rate limit exceeded: more than {} {what} in {:?}; try again in {} s",
+    .limit.limit(), .limit.window(), whole_seconds(.exceeded.retry_in)
+)]
 pub struct TooManyRequests {
-    kind: RequestKind,
+    what: &'static str,
     limit: RateLimit,
     exceeded: RateLimitExceeded,
 }
 
 impl TooManyRequests {
+    pub(super) const fn new(
+        what: &'static str,
+        limit: RateLimit,
+        exceeded: RateLimitExceeded,
+    ) -> Self {
+        Self { what, limit, exceeded }
+    }
+
     /// In seconds.
     pub(crate) fn retry_after(&self) -> u64 {
         whole_seconds(self.exceeded.retry_in)
@@ -30,13 +41,12 @@ impl TooManyRequests {
     }
 }
 
-fn describe(kind: RequestKind, limit: &RateLimit) -> String {
-    let what = match kind {
+const fn describe(kind: RequestKind) -> &'static str {
+    match kind {
         RequestKind::Read => "reads",
         RequestKind::Write => "writes",
         RequestKind::InvalidCredentials => "requests with invalid credentials from this address",
-    };
-    format!("rate limit exceeded: more than {} {what} in {:?}", limit.limit(), limit.window())
+    }
 }
 
 impl Context {
@@ -78,11 +88,11 @@ impl Context {
 
 pub(crate) fn too_many(node: &Node, kind: RequestKind, exceeded: RateLimitExceeded) -> Error {
     node.rate_limiter().count_refused(kind);
-    Error::TooManyRequests(TooManyRequests {
-        kind,
-        limit: node.rate_limiter().limit(kind),
+    Error::TooManyRequests(TooManyRequests::new(
+        describe(kind),
+        node.rate_limiter().limit(kind),
         exceeded,
-    })
+    ))
 }
 
 pub(crate) fn limit_key(caller: &Caller, client: ClientAddress) -> RateLimitKey {

@@ -10,8 +10,10 @@ use crate::message::{Range, Request, Response};
 use crate::status::{CopyState, Direction};
 
 const COMPARE_INTERVAL: Duration = Duration::from_hours(24);
-/// After a change of metadata. Many such changes then cause one comparison.
-pub(super) const COMPARE_SOON: Duration = Duration::from_mins(1);
+/// After a change of metadata, which applications should follow within seconds.
+const COMPARE_AT_ONCE: Duration = Duration::from_secs(3);
+/// After further ones within this time. Many such changes then cause one comparison.
+const COMPARE_SOON: Duration = Duration::from_mins(1);
 const OCCUPIED: &str = "it is not pulled, since that would delete the keys that this store has there; \
                         move or delete them";
 const PUSHED_HERE: &str = "it is not pulled, since an edge of this store pushes keys there; `kvs edge list` here shows it";
@@ -21,6 +23,8 @@ pub(super) struct Phase {
     progress: Progress,
     /// When the next comparison begins.
     pub(super) next: Backoff,
+    /// The uptime of the last change of metadata, and whether no comparison has begun since.
+    new_modes: Option<(Duration, bool)>,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -71,6 +75,19 @@ impl Phase {
         }
     }
 
+    /// Whether keys may be hidden or revealed that the store does not show that way yet.
+    pub(super) fn awaits_modes(&self) -> bool {
+        self.new_modes.is_some_and(|(_, is_due)| is_due || !self.is_compared())
+    }
+
+    /// Notes a change of metadata, whose effect only a comparison finds.
+    pub(super) fn note_new_modes(&mut self, host: &mut impl Host) {
+        let uptime = host.uptime();
+        let is_frequent = self.new_modes.is_some_and(|(last, _)| uptime < last + COMPARE_SOON);
+        self.new_modes = Some((uptime, true));
+        self.compare_within(if is_frequent { COMPARE_SOON } else { COMPARE_AT_ONCE }, host);
+    }
+
     pub(super) fn compare_within(&mut self, longest: Duration, host: &mut impl Host) {
         self.next.due = self.next.due.min(host.uptime() + host.jitter(longest));
     }
@@ -105,7 +122,7 @@ impl<H: Host> Mirror<H> {
 
     pub(super) async fn begin_due_comparisons(&mut self) -> Result<(), Fault> {
         for at in 0..self.phases.len() {
-            let Phase { progress, next } = &self.phases[at];
+            let Phase { progress, next, .. } = &self.phases[at];
             let is_running = matches!(progress, Progress::Comparing { .. } | Progress::Unwritten);
             if is_running || next.due > self.host.uptime() {
                 continue;
@@ -122,6 +139,7 @@ impl<H: Host> Mirror<H> {
                 let has_gap = self.phases[at].has_gap();
                 self.phases[at].progress = Progress::Comparing { after: None, has_gap };
                 self.phases[at].next.due = self.host.uptime() + self.host.jitter(COMPARE_INTERVAL);
+                self.phases[at].new_modes.iter_mut().for_each(|(_, is_due)| *is_due = false);
             } else {
                 self.suspend(at, OCCUPIED.to_owned());
             }

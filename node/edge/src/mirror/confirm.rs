@@ -68,6 +68,16 @@ impl<H: Host> Mirror<H> {
         pulled.filter(|prefix| !self.stored.verified.contains(*prefix)).cloned().collect()
     }
 
+    /// Whether the store has all that the last whole answer has announced for a prefix, also what changed modes hide or reveal.
+    #[doc(hidden)]
+    pub fn has_stored_all_of(&self, prefix: &str) -> bool {
+        let mut prefixes = self.state.status.prefixes.iter().zip(&self.phases);
+        self.retry.delay.is_zero()
+            && !self.is_holding()
+            && self.has_all_of(prefix)
+            && !prefixes.any(|(at, phase)| overlap(&at.prefix, prefix) && phase.awaits_modes())
+    }
+
     /// An answer can be whole while a prefix is paused, or has no first copy.
     fn has_all_of(&self, prefix: &str) -> bool {
         let prefixes = self.state.status.prefixes.iter().zip(&self.phases);

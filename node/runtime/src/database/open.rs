@@ -15,6 +15,7 @@ use kvs_storage::local::cluster::expects_members;
 use kvs_storage::local::{self, Identity, LocalState};
 use kvs_storage::pool::Pool;
 use kvs_storage::quotas::Quotas;
+use kvs_storage::records::access_changes::AccessChanges;
 use kvs_storage::records::{KeyLists, MetaKeys};
 use kvs_storage::store::{Batch, Column, Flush, OpenError, Store, StoreError};
 use kvs_storage::writer::{
@@ -25,6 +26,7 @@ use tokio::sync::watch;
 
 use super::deployments::Deployments;
 use super::edges::Edges;
+use super::roll_calls::RollCalls;
 use super::schemas::Schemas;
 use super::{Database, Lifecycle, Pools, disk_monitor, tasks, usage};
 use crate::audit::Audit;
@@ -92,6 +94,8 @@ impl Opened {
         let metadata = Arc::new(MetaKeys::load(&*store)?);
         let edges = Arc::new(Edges::resume(&*store, state.clock_floor, Some(clock.clone()))?);
         let deployments = Arc::new(Deployments::load(&*store)?);
+        let roll_calls = Arc::new(RollCalls::new(clock.clone()));
+        let access_changes = Arc::new(AccessChanges::load(&*store)?);
         let (pools, quotas) = (Pools::new(&settings), Arc::new(Quotas::load(&*store)?));
         let schemas = Arc::new(Schemas::load(&*store, pools.schema_checks.clone())?);
         rebuild(&store, &digest, &state)?;
@@ -105,6 +109,8 @@ impl Opened {
                 schemas.clone(),
                 edges.clone(),
                 deployments.clone(),
+                roll_calls.clone(),
+                access_changes.clone(),
             ],
             applier: applier(&state, &settings, &*store)?.with_quotas(quotas.clone()),
             clock: clock.clone(),
@@ -140,6 +146,8 @@ impl Opened {
             schemas,
             edges,
             deployments,
+            roll_calls,
+            access_changes,
             disk: watch::Sender::default(),
             lifecycle: Lifecycle::new(),
         });

@@ -8,6 +8,7 @@ mod hidden;
 mod host;
 mod invitation;
 mod recovery;
+mod roll_call;
 mod route;
 pub(super) mod runner;
 pub mod stale;

@@ -8,10 +8,10 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_core::id::NodeTag;
-use kvs_core::{Body, Command, ContentType, Key, NodeId, Timestamp, Value, VersionId};
+use kvs_core::{Body, Command, ContentType, Key, NodeId, Value, VersionId};
 use kvs_edge::delivery::EdgeTag;
 use kvs_storage::records::deployments::{DeploymentReceipt, DeploymentRecords};
+use kvs_storage::records::roll_calls::has_writes;
 use kvs_storage::writer::Write;
 use uuid::Uuid;
 
@@ -30,11 +30,7 @@ impl Node {
         let (me, accepted) =
             (self.database.identity().node, self.database.recent_writes().interval());
         let coverage = cluster.engine.latest().coverage.clone();
-        let has = |(node, timestamp): (&NodeId, &Timestamp)| {
-            *node == me && accepted.is_some_and(|interval| interval.contains(*timestamp))
-                || coverage.seen.covers(NodeTag::of(*node), *timestamp)
-        };
-        !self.is_empty() && (coverage.is_only_member || deployment.writes.iter().all(has))
+        !self.is_empty() && has_writes(&deployment.writes, me, accepted, &coverage)
     }
 
     /// The nodes whose receipts count. A backup has those of other nodes, and edges may have moved on since it was made.

@@ -173,6 +173,7 @@ impl Running {
             database.lifecycle().spawn_until_stop(purge_without_cluster(database.clone()));
         }
         database.lifecycle().spawn_until_stop(receipts::maintain(node.clone()));
+        database.lifecycle().spawn_until_stop(super::roll_calls::maintain(node.clone()));
         database.lifecycle().spawn_until_stop(misdated::share(node.clone()));
         edge::runner::start(&node);
         database.lifecycle().spawn_until_stop(problems::log_changes(node.clone()));

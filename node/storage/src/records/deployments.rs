@@ -5,7 +5,7 @@
 //! | `current/{prefix}` | [`Current`] | by each deployment, on the condition that it is unchanged |
 //! | `list/{prefix}/{id}` | [`Entry`] | with the deployment, and when its state changes |
 //! | `changes/{prefix}/{id}` | a list of [`ChangedKey`] | with the deployment |
-//! | `intents/{prefix}/{id}` | [`StoredIntent`] | with the deployment |
+//! | `intents/{prefix}/{id}` | [`StoredIntent`], and what its check needs of instances | with the deployment |
 //! | `schemas/{prefix}/{id}` | a list of [`ReplacedSchema`] | with a deployment that changes schemas |
 //! | `checks/{prefix}/{id}` | [`CheckResult`] | once it is undone, since its state then no longer shows the result |
 //! | `receipts/{prefix}/{node}` | [`DeploymentReceipt`] | by that node |
@@ -27,6 +27,8 @@ use kvs_edge::delivery::Confirmed;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+#[doc(hidden)]
+pub use self::intent::IntentRecord;
 pub use self::intent::{Basis, ReplacedSchema, StoredIntent};
 use super::{ContentHash, View, versions_in};
 use crate::store::StoreError;
@@ -161,7 +163,7 @@ impl DeploymentRecords {
     }
 }
 
-fn record(path: &str) -> Result<RecordId, StoreError> {
+pub(super) fn record(path: &str) -> Result<RecordId, StoreError> {
     let failed = |error: KeyError| StoreError::Failed(error.to_string());
     Key::system(path).map(RecordId::value).map_err(failed)
 }

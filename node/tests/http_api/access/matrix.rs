@@ -56,6 +56,12 @@ fn example(route: &Route, token: &str, is_member: bool) -> Example {
         "list_deployments" | "read_deployment" | "release_prefix" | "read_delivery" => {
             (nothing(), 200)
         }
+        "start_roll_call" => (("", "{}".to_owned()), 201),
+        "read_roll_call" => (("?id=c-1", String::new()), 404),
+        "answer_roll_call" => (
+            ("", r#"{"instances":[{"name":"a","prefixes":["home"],"state":"failed"}]}"#.to_owned()),
+            204,
+        ),
         "erase_history" => (("?dry_run", String::new()), 200),
         "set_quota" => (("", r#"{"max_keys":1000}"#.to_owned()), 204),
         "set_retention" => (("", r#"{"period":"1d"}"#.to_owned()), 204),
@@ -328,6 +334,8 @@ const SCOPED: &[&str] = &[
     "patch_deployment",
     "release_prefix",
     "read_delivery",
+    "start_roll_call",
+    "read_roll_call",
     "erase_history",
     "list_recent",
     "list_violations",

@@ -27,6 +27,11 @@ impl Follow {
         self.watch.as_ref()?.position()
     }
 
+    /// The ids of the roll calls that have arrived since the last time.
+    pub(in crate::client) fn take_calls(&mut self) -> Vec<String> {
+        self.watch.as_mut().map(|watch| std::mem::take(&mut watch.calls)).unwrap_or_default()
+    }
+
     /// What the next connection asks for.
     pub(in crate::client) fn preferences(&mut self) -> Option<&mut Preferences> {
         self.query.as_mut().or(self.watch.as_mut().map(|watch| &mut watch.query))?.copying.as_mut()

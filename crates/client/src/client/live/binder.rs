@@ -53,7 +53,9 @@ pub(super) async fn start<T: DeserializeOwned + Send + Sync + 'static>(
     let needs_thread = matches!(origin, Origin::Nodes(_));
     let conversion = Conversion { key, defaults: defaults.map(Arc::new), needs_thread };
     let mut starting = request.start(Kind::Bound).await?;
+    starting.shared().update(|state| state.has_defaults = conversion.defaults.is_some());
     let (Valid { value, document, .. }, revision) = conversion.first(&mut starting).await?;
+    starting.shared().update(|state| state.converted = revision);
     let (shared, current) = (starting.shared().clone(), Current::new((Arc::new(value), 0)));
     let mut binder = Binder { conversion, shared, current: current.clone(), document, revision };
     let mut tasks = starting.finish().await;
@@ -101,7 +103,10 @@ impl Conversion {
             }
             Err(invalid) => invalid,
         };
-        let Ok(valid) = self.fallback(starting).await else { return Err(invalid.into()) };
+        let Ok(valid) = self.fallback(starting).await else {
+            starting.report_failure(&invalid).await;
+            return Err(invalid.into());
+        };
         starting.shared().update(|state| state.reject(invalid));
         Ok((valid, revision))
     }
@@ -117,7 +122,10 @@ impl Conversion {
         for (subject, content) in [saved, defaults].into_iter().flatten() {
             match self.convert(content).await {
                 Ok(valid) => {
-                    starting.shared().update(|state| state.valid.clone_from(&valid.content));
+                    starting.shared().update(|state| {
+                        (state.valid, state.is_from_file) =
+                            (valid.content.clone(), valid.content.is_some());
+                    });
                     return Ok(valid);
                 }
                 Err(invalid) => reasons.push(format!("{subject} not suffice: {invalid}")),
@@ -210,6 +218,7 @@ impl<T: DeserializeOwned + Send + Sync + 'static> Binder<T> {
             Ok(value) => self.publish(value, content),
             Err(invalid) => self.shared.update(|state| state.reject(invalid)),
         }
+        self.shared.update(|state| state.converted = self.revision);
     }
 
     /// `None` if the document is that of the current value.
@@ -235,6 +244,7 @@ impl<T: DeserializeOwned + Send + Sync + 'static> Binder<T> {
                 return next;
             }
             state.accept(content);
+            state.is_refused &= next.is_none();
             next.map(|next| self.current.send_replace(next))
         });
     }

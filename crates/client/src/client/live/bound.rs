@@ -119,13 +119,24 @@ impl<T> Bound<T> {
     /// The time since the value was last known to be current. Up to three seconds are normal. With only the defaults, it is
     /// [`Duration::MAX`].
     pub fn age(&self) -> Duration {
-        super::age(self.tasks.shared.read().valid.as_ref().and_then(|valid| valid.current_at))
+        super::age(self.tasks.shared.read().current_at())
     }
 
-    /// Why the value is not current. An outage takes precedence over invalid content.
+    /// Why the value is not current. Invalid content takes precedence over an outage, which passes by itself.
     pub fn error(&self) -> Option<BindError> {
         let state = self.tasks.shared.read();
-        state.fault.clone().or_else(|| state.invalid.clone().map(BindError::InvalidConfig))
+        let invalid = state.invalid.clone().filter(|_| !state.is_stopped());
+        invalid.map(BindError::InvalidConfig).or_else(|| state.fault.clone())
+    }
+
+    /// Reports that the application cannot use a value. Until there is another one, roll calls list this binding as
+    /// refusing, which undoes a checked deployment. Does nothing if the value is no longer the current one.
+    pub fn refuse(&self, value: &Arc<T>) {
+        self.tasks.shared.update(|state| {
+            if Arc::ptr_eq(value, &self.current.borrow().0) {
+                state.refuse();
+            }
+        });
     }
 
     /// Why the cache file could not be read or written the last time.

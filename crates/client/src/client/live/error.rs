@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use kvs_types::causes::with_causes;
+use kvs_types::secret;
 
 use crate::{ClientError, DecodeError, ErrorClass};
 
@@ -31,7 +32,8 @@ pub enum BindError {
 pub struct InvalidConfig {
     /// The key that is bound.
     pub key: String,
-    /// The path below the key, such as `db/port`. It is empty if the whole document is at fault.
+    /// The path below the key, such as `db/port`. It is empty if the whole document is at fault. Below a segment
+    /// `secrets`, each name that the type does not declare is `*`, since the keys of a map can be secrets too.
     pub field: String,
     /// What is wrong with the field.
     pub reason: String,
@@ -39,12 +41,29 @@ pub struct InvalidConfig {
 
 impl InvalidConfig {
     pub(super) fn new(key: &str, error: &DecodeError) -> Self {
-        Self { key: key.to_owned(), field: error.field(), reason: error.reason().to_owned() }
+        Self {
+            key: key.to_owned(),
+            field: error.public_field(secret::is_marked(key)),
+            reason: error.reason().to_owned(),
+        }
+    }
+
+    pub(super) fn reported_path(&self) -> Option<String> {
+        Some(self.path()).filter(|path| !path.is_empty())
     }
 
     fn path(&self) -> String {
         let separator = if self.key.is_empty() || self.field.is_empty() { "" } else { "/" };
         format!("{}{separator}{}", self.key, self.field)
+    }
+}
+
+/// A key for the log. Its segments below `secrets` may be the keys of a map.
+pub(super) fn without_secret_names(key: &str) -> String {
+    let segments: Vec<_> = key.split('/').collect();
+    match segments.iter().position(|segment| *segment == secret::SEGMENT) {
+        Some(at) if at + 1 < segments.len() => segments[..=at].join("/") + "/*",
+        _ => key.to_owned(),
     }
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 
+use super::instance::Respondent;
 use super::replica::{Effects, Freshness, Input, Moment, RELOAD_INTERVAL, RELOAD_SOON, Replica};
 use super::{millis, now};
 use crate::client::follow::listing::MAX_UNSELECTED;
@@ -42,6 +43,8 @@ pub(super) struct Follower<H> {
     pub(super) loader: Loader,
     /// The longest wait for the proof that batches are whole.
     pub(super) proof_wait: Duration,
+    /// `None` unless the owner answers roll calls.
+    pub(super) respondent: Option<Respondent>,
     /// Requests wait for the next step, so that a step which is dropped loses nothing.
     due: Option<Request>,
     /// Whether the session covers a value of the copy.
@@ -86,6 +89,7 @@ impl<H: Holder> Follower<H> {
             holder,
             loader,
             proof_wait: SECOND * SETTLE,
+            respondent: None,
             due: None,
             is_anchored: false,
             was_behind: false,
@@ -123,6 +127,13 @@ impl<H: Holder> Follower<H> {
     pub(super) fn reload_within(&mut self, pause: Duration) {
         let at = Instant::now() + pause;
         self.reload_at = Some(self.reload_at.map_or(at, |planned| planned.min(at)));
+    }
+
+    /// Whether a load runs or is about to begin, so that the items may change without another event.
+    pub(super) fn has_load_ahead(&self) -> bool {
+        self.holder.inspect(Replica::is_loading)
+            || matches!(self.due, Some(Request::Load))
+            || self.reload_at.is_some_and(|at| at <= Instant::now() + RELOAD_SOON)
     }
 
     /// Sends a request that is due, or waits up to a second for an event.
@@ -190,6 +201,7 @@ impl<H: Holder> Follower<H> {
         preferences.reload = reload;
         preferences.is_saved = self.holder.inspect(Replica::is_saved);
         preferences.settle = self.proof_wait.as_secs().max(1).try_into().ok();
+        preferences.is_instance = self.respondent.is_some();
         preferences.keeps_store.get_or_insert(false);
     }
 

@@ -15,7 +15,7 @@ use super::cache::Saved;
 use crate::client::watch::copying::{ANY_TIME, Mark, Opening};
 use crate::{ChangeOp, FullChange, Selection, TreeItem};
 
-/// A change of permissions causes no events for the keys that it reveals or hides.
+/// Nodes before 0.5 do not report every change of permissions, and none reports that a key has got another owner.
 pub(super) const RELOAD_INTERVAL: Duration = Duration::from_mins(10);
 /// Several changes of metadata usually come together.
 pub(super) const RELOAD_SOON: Duration = Duration::from_secs(1);
@@ -104,6 +104,8 @@ pub(super) struct Moment<'a> {
 pub(super) struct Effects {
     /// The names whose items were published, and whether each had a value before.
     pub(super) changed: BTreeMap<String, bool>,
+    /// The keys of those that are gone for another reason than their lifetime.
+    pub(super) disappeared: Vec<String>,
     /// What the input has shown about the items, if anything.
     pub(super) freshness: Option<Freshness>,
     /// Whether a load has ended.
@@ -321,6 +323,11 @@ impl Replica {
                 Some(item) => self.items.insert(name.clone(), item),
                 None => self.items.remove(&name),
             };
+            let is_lasting = |item: &Arc<TreeItem>| {
+                item.expires.is_none() || effects.has_loaded && !is_expired(item, now)
+            };
+            let gone = before.as_ref().filter(|item| after.is_none() && is_lasting(item));
+            effects.disappeared.extend(gone.map(|item| item.key.clone()));
             if before.as_ref().map(|item| item.uuid) != after {
                 effects.changed.insert(name, before.is_some());
             }

@@ -8,13 +8,14 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
 use super::cache::Cache;
-use super::error::BindError;
+use super::error::{BindError, InvalidConfig};
 use super::fake::FakeStore;
 use super::state::{Kind, Shared, Snapshot};
 use super::tasks::Tasks;
 use super::updates::Updates;
 use crate::client::servers::{FIRST_PATIENCE, Servers};
 use crate::client::{retry, trim_prefix};
+use crate::full::{Instance, RefusalReason};
 use crate::{Client, ClientError};
 
 const NO_CONTENT: &str = "no node has delivered the content in time";
@@ -128,11 +129,27 @@ impl Starting {
         });
     }
 
+    /// Tells the node that the start fails, since no roll call will find this instance.
+    pub(super) async fn report_failure(&self, invalid: &InvalidConfig) {
+        let Some(node) = self.shared().update(|state| state.first_node.take()) else { return };
+        let (name, prefixes) = (super::instance::name(), vec![invalid.key.clone()]);
+        let (reason, path) = (Some(RefusalReason::Invalid), invalid.reported_path());
+        node.report_failed_start(Instance { name, prefixes, reason, path, ..Instance::default() })
+            .await;
+    }
+
     /// The cache file has the first content when this returns.
     pub(super) async fn finish(self) -> Tasks {
         let Self { mut tasks, cache, load, .. } = self;
         // From now on, the follower reports a refusal itself.
         drop(load);
+        let loaded = tasks.shared.update(|state| {
+            state.first_node.take().filter(|_| state.invalid.is_none())?;
+            Some((state.replica.prefix().to_owned(), state.replica.items().len()))
+        });
+        if let Some((prefix, count)) = loaded {
+            log::info!("the live copy of {prefix:?} uses {count} keys from the store");
+        }
         if let Some(mut cache) = cache {
             cache.save().await;
             tasks.spawn_to_end(cache.keep_current());

@@ -7,9 +7,11 @@ use kvs_types::causes::with_causes;
 use tokio::sync::watch;
 
 use super::cache::Saved;
-use super::error::{BindError, InvalidConfig};
+use super::error::{BindError, InvalidConfig, without_secret_names};
+use super::instance::Acceptance;
 use super::replica::{Effects, Freshness, Input, Items, Moment, Replica};
-use crate::TreeItem;
+use crate::full::RefusalReason;
+use crate::{Client, TreeItem};
 
 const CUT_OFF: &str = "the node reaches no other member";
 const LAGGING: &str = "the copy lags behind the node, or may have only a part of a batch";
@@ -22,6 +24,7 @@ const CLOSED: &str = "the copy is closed";
 pub(super) struct Shared(watch::Sender<State>);
 
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub(super) struct State {
     pub(super) replica: Replica,
     /// Grows with each publication, and at the end of each load.
@@ -31,7 +34,16 @@ pub(super) struct State {
     pub(super) unreported: BTreeMap<String, bool>,
     /// The content of which a binding has its value, unless that is of the defaults alone.
     pub(super) valid: Option<Snapshot>,
+    /// Whether that is the content of the cache file.
+    pub(super) is_from_file: bool,
+    pub(super) has_defaults: bool,
     pub(super) invalid: Option<InvalidConfig>,
+    /// The last revision that a binding has converted or rejected.
+    pub(super) converted: u64,
+    /// Whether the application has refused the present value.
+    pub(super) is_refused: bool,
+    /// The node of the first load, until the start has ended.
+    pub(super) first_node: Option<Client>,
     /// Why the replica is not current.
     pub(super) fault: Option<BindError>,
     /// The kinds of faults that were logged since the replica was last current.
@@ -65,7 +77,12 @@ impl Shared {
             kind,
             unreported: BTreeMap::new(),
             valid: None,
+            is_from_file: false,
+            has_defaults: false,
             invalid: None,
+            converted: 0,
+            is_refused: false,
+            first_node: None,
             fault: None,
             logged: BTreeSet::new(),
             has_advised: false,
@@ -108,6 +125,8 @@ impl State {
             self.warn(format!(
                 "the store has none of the values that the live copy of {prefix:?} had"
             ));
+        } else if effects.has_loaded || self.has_defaults {
+            self.note_disappeared(&effects.disappeared);
         }
         if effects.has_loaded || !effects.changed.is_empty() {
             self.revision += 1;
@@ -117,7 +136,7 @@ impl State {
         }
         match effects.freshness {
             None => {}
-            Some(Freshness::Current) => (self.fault, self.logged) = Default::default(),
+            Some(Freshness::Current) => self.note_current(),
             Some(Freshness::Lagging) => self.fall_behind(LAGGING),
             Some(Freshness::CatchingUp) => self.fall_behind(CATCHING_UP),
             Some(Freshness::CutOff) => self.fall_behind(CUT_OFF),
@@ -125,6 +144,49 @@ impl State {
         }
         self.renew_valid();
         effects
+    }
+
+    pub(super) fn acceptance(&self) -> Acceptance {
+        match &self.invalid {
+            _ if self.kind == Kind::Bound && self.converted != self.revision => Acceptance::Pending,
+            Some(invalid) => Acceptance::Refused(RefusalReason::Invalid, invalid.reported_path()),
+            None if self.is_refused => Acceptance::Refused(RefusalReason::Callback, None),
+            None => Acceptance::Accepted,
+        }
+    }
+
+    /// When the values that the application sees were last known to be current.
+    pub(super) fn current_at(&self) -> Option<u64> {
+        match self.kind {
+            Kind::Live => self.replica.current_at(),
+            Kind::Bound => self.valid.as_ref()?.current_at,
+        }
+    }
+
+    pub(super) fn refuse(&mut self) {
+        if !std::mem::replace(&mut self.is_refused, true) {
+            let prefix = self.replica.prefix();
+            self.warn(format!("the application refuses the present values of {prefix:?}"));
+        }
+    }
+
+    fn note_current(&mut self) {
+        self.logged.clear();
+        if self.fault.take().is_some() {
+            let prefix = self.replica.prefix();
+            self.warn(format!("the live copy of {prefix:?} is current again"));
+        }
+    }
+
+    /// Defaults would otherwise take the place of these keys without a trace.
+    fn note_disappeared(&mut self, keys: &[String]) {
+        let Some((first, others)) = keys.split_first() else { return };
+        let more =
+            if others.is_empty() { String::new() } else { format!(" with {} more", others.len()) };
+        let (key, prefix) = (without_secret_names(first), self.replica.prefix());
+        self.warn(format!(
+            "the key {key:?} has disappeared from {prefix:?}{more}; it was deleted, or this user may no longer read it"
+        ));
     }
 
     /// Publishes a fault. The attempts of one outage fail in many ways, of which only the first is logged.
@@ -173,14 +235,25 @@ impl State {
 
     /// Notes the content of which a binding has its value now.
     pub(super) fn accept(&mut self, snapshot: Snapshot) {
-        (self.valid, self.invalid) = (Some(snapshot), None);
+        if self.invalid.take().is_some() {
+            let key = self.replica.prefix();
+            self.warn(format!(
+                "the configuration at {key:?} is valid again, and the values from the store are in use"
+            ));
+        }
+        (self.valid, self.is_from_file) = (Some(snapshot), false);
         self.is_unsaved = self.replica.is_loaded();
         self.renew_valid();
     }
 
     pub(super) fn reject(&mut self, invalid: InvalidConfig) {
         if self.invalid.as_ref() != Some(&invalid) {
-            self.warn(format!("{invalid}; the last valid value stays in use"));
+            let in_use = match (&self.valid, self.is_from_file) {
+                (None, _) => "its defaults stay",
+                (Some(_), true) => "the value from its cache file stays",
+                (Some(_), false) => "the last valid value from the store stays",
+            };
+            self.warn(format!("{invalid}; {in_use} in use"));
         }
         self.invalid = Some(invalid);
     }
@@ -218,6 +291,7 @@ impl State {
 
     fn note_changes(&mut self, changed: &BTreeMap<String, bool>) {
         let items = self.replica.items();
+        self.is_refused &= changed.keys().all(String::is_empty);
         for (name, &existed) in changed.iter().filter(|(name, _)| !name.is_empty()) {
             // Keys that come and go must not pile up in a program that never asks for changes.
             let existed = *self.unreported.entry(name.clone()).or_insert(existed);

@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::follower::{Follower, Holder, Loader, Step};
+use super::instance::{Acceptance, Respondent};
 use super::replica::{Effects, Freshness, Input, Moment, RELOAD_SOON, Replica};
 use crate::client::servers::SECOND;
 use crate::client::watch::{copying::SETTLE, is_invalid_request};
+use crate::full::Instance;
 use crate::{Follow, FollowEvent, Selection, Stored};
 
 /// The values of a [`Selection`], kept current by the rules of [`Client::bind`](crate::Client::bind).
@@ -178,4 +180,37 @@ impl Subscriber {
     const fn replica(&self) -> &Replica {
         &self.follower.holder
     }
+}
+
+/// For programs that can tell whether they have accepted the values. Other subscribers count as unknown in a roll call.
+#[doc(hidden)]
+impl Subscriber {
+    /// A subscriber whose owner calls [`Self::answer_roll_calls`] after each step.
+    pub fn answering() -> Self {
+        let mut subscriber = Self::default();
+        subscriber.follower.respondent = Some(Respondent::default());
+        subscriber
+    }
+
+    /// `describe` gets [`Self::instance`] for this stream, and is called only if there is a roll call.
+    pub fn answer_roll_calls(
+        &mut self,
+        stream: &mut Follow,
+        describe: impl Fn(&dyn Fn(Acceptance) -> Instance) -> Vec<Instance>,
+    ) {
+        self.follower.answer_calls(stream, |follower, stream| {
+            describe(&|acceptance| instance(follower, stream, acceptance))
+        });
+    }
+
+    /// This subscriber, as a roll call lists it.
+    pub fn instance(&self, stream: &Follow, acceptance: Acceptance) -> Instance {
+        instance(&self.follower, stream, acceptance)
+    }
+}
+
+/// Only the owner knows the age of the values that it keeps after a refusal.
+fn instance(follower: &Follower<Replica>, stream: &Follow, acceptance: Acceptance) -> Instance {
+    let is_refused = matches!(acceptance, Acceptance::Refused(..));
+    follower.instance(stream, acceptance, follower.holder.current_at().filter(|_| !is_refused))
 }

@@ -3,6 +3,7 @@
 use tokio::sync::oneshot;
 
 use super::follower::{Follower, Holder, Loader, Step};
+use super::instance::Respondent;
 use super::replica::{Effects, Input, Moment, RELOAD_SOON, Replica};
 use super::state::{Kind, Shared};
 use crate::{Client, ClientError, Follow, FollowEvent};
@@ -34,6 +35,7 @@ impl Updates {
     pub(super) fn new(client: &Client, shared: Shared, kind: Kind, started: Started) -> Self {
         let (mut stream, mut follower) =
             (Follow::of(client), Follower::new(shared, Loader::Stream));
+        follower.respondent = Some(Respondent::default());
         follower.load(&mut stream);
         let mut updates = Self { stream, follower, started: Some(started) };
         // `live` was released with an empty copy for a forbidden prefix.
@@ -50,6 +52,12 @@ impl Updates {
                 Step { effects, .. } if effects.has_loaded => self.finish_load(),
                 Step { .. } => {}
             }
+            self.follower.answer_calls(&mut self.stream, |follower, stream| {
+                let state = follower.holder.read();
+                let (acceptance, current_at) = (state.acceptance(), state.current_at());
+                drop(state);
+                vec![follower.instance(stream, acceptance, current_at)]
+            });
         }
     }
 
@@ -68,6 +76,7 @@ impl Updates {
             self.follower.reload_within(RELOAD_SOON);
         }
         if let Some(started) = self.started.take() {
+            self.follower.holder.update(|state| state.first_node = self.stream.client());
             drop(started.send(Ok(())));
         }
     }

@@ -15,6 +15,7 @@ pub(in crate::client) type Span = [u64; 2];
 pub(in crate::client) const ANY_TIME: Span = [0, u64::MAX];
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent preferences")]
 pub(in crate::client) struct Preferences {
     /// Whether the stream is a plain watch with marks, which skips repeated changes.
     pub(in crate::client) only_settles: bool,
@@ -24,6 +25,8 @@ pub(in crate::client) struct Preferences {
     pub(in crate::client) is_strict: bool,
     /// Whether a node refuses a cursor of another store. `None` if that does not concern the reader.
     pub(in crate::client) keeps_store: Option<bool>,
+    /// Whether the reader answers roll calls.
+    pub(in crate::client) is_instance: bool,
     /// Whether the reload is for content from a cache file.
     pub(in crate::client) is_saved: bool,
     /// The cursor before a reload, until the node has sent a new one.
@@ -87,6 +90,7 @@ struct Data {
     lacks: Option<Span>,
     now: Option<u64>,
     cause: Option<String>,
+    calls: Vec<String>,
 }
 
 impl Standing {
@@ -113,6 +117,7 @@ impl Preferences {
         all.extend(
             self.keeps_store.map(|keeps| if keeps { "store=same" } else { "store=any" }.to_owned()),
         );
+        all.extend(self.is_instance.then(|| "instance".to_owned()));
         all.extend(session_wait.map(|seconds| format!("wait={seconds}")));
         all.join(", ")
     }
@@ -135,8 +140,11 @@ impl Preferences {
 }
 
 impl Mark {
-    /// Also returns the node's time in Unix milliseconds, if the event has it.
-    pub(super) fn decode(event: &Event) -> Result<Option<(Self, Option<u64>)>, serde_json::Error> {
+    /// Also returns the node's time in Unix milliseconds, if the event has it. Adds the ids of its roll calls to `calls`.
+    pub(super) fn decode(
+        event: &Event,
+        calls: &mut Vec<String>,
+    ) -> Result<Option<(Self, Option<u64>)>, serde_json::Error> {
         let mark: fn(&Data) -> Self = match event.name.as_str() {
             "settled" => |data| Self::Settled { is_whole: data.whole == Some(true) },
             "caught-up" => |data| Self::CaughtUp {
@@ -146,7 +154,8 @@ impl Mark {
             "rights" => |_| Self::NewRights,
             _ => return Ok(None),
         };
-        let data = serde_json::from_str(&event.data)?;
+        let mut data: Data = serde_json::from_str(&event.data)?;
+        calls.append(&mut data.calls);
         Ok(Some((mark(&data), data.now)))
     }
 }

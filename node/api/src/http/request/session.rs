@@ -181,12 +181,12 @@ fn preferred_wait(headers: &HeaderMap) -> Option<Duration> {
     preference(headers, "wait")?.parse().ok().map(Duration::from_secs)
 }
 
-/// The value of a preference in the header `Prefer`.
+/// The value of a preference in the header `Prefer`, which is empty if it has only a name.
 pub(crate) fn preference<'a>(headers: &'a HeaderMap, wanted: &str) -> Option<&'a str> {
     let values = headers.get_all(PREFER).into_iter().filter_map(|value| value.to_str().ok());
     let mut preferences = values.flat_map(|text| text.split([',', ';']));
     preferences.find_map(|preference| {
-        let (name, value) = preference.split_once('=')?;
+        let (name, value) = preference.split_once('=').unwrap_or((preference, ""));
         name.trim().eq_ignore_ascii_case(wanted).then(|| value.trim().trim_matches('"'))
     })
 }

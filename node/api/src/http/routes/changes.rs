@@ -71,13 +71,14 @@ const DESCRIPTION: &str = "With `since` or `until`, lists the changes in that ti
     `after=start`, the event `caught-up` follows the whole content, also if the client has resumed the stream in between. A \
     block with only an `id` advances the cursor. With `Prefer: settle=SECONDS`, the event `settled` has `whole: true` once the \
     client is proven to have every atomic batch whole, and `whole: false` if that takes longer. `caught-up` waits for the same, \
-    and both have the time of the node as `now`. The event `rights` then reports changed scopes or groups, and a page in commit \
+    and both have the time of the node as `now`. The event `rights` then reports that the caller may read other keys, and a page in commit \
     order has the member `whole`. At an edge, it has `stale` with the seconds for which its keys have been out of sync. \
     With `after=start` and `Prefer: reload=CURSOR`, `caught-up` has `behind: true` if the node lacks writes that the client \
     had at that cursor, and `lacks` with the first and the last time of those. With `settle`, `settled` and pages have \
     `behind` too, and `reset` has a `cause`: `purged`, `lost` or `other-store`. \
     `Prefer: store=same` refuses the last of these with 409. `Preference-Applied` lists which of the three the node applies. With `Prefer: handling=strict`, a \
-    stream is refused if the caller's scopes reach none of its prefixes. An `EventSource` does not reconnect after a \
+    stream is refused if the caller's scopes reach none of its prefixes. With `settle` and `Prefer: instance`, a whole \
+    `settled` has the ids of roll calls as `calls`, which the client answers with `POST /api/instances`. An `EventSource` does not reconnect after a \
     status 429 or 503. So it gets the status 200 with `retry:`, and the end of the stream.";
 
 pub(crate) fn describe(operation: Description) -> Description {

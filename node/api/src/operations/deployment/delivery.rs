@@ -148,7 +148,7 @@ fn with_successors(deployment: &StoredEntry, list: &[StoredEntry]) -> BTreeSet<S
 }
 
 /// This node and all other members, by site and name, without what they have confirmed.
-async fn members(context: &Context) -> Result<Vec<NodeDelivery>, Error> {
+pub(crate) async fn members(context: &Context) -> Result<Vec<NodeDelivery>, Error> {
     let node = |id: NodeId, name, site, reachable| NodeDelivery {
         id: id.uuid(),
         name,

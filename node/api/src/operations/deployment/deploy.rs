@@ -17,6 +17,7 @@ use crate::operations::{Context, Error, history};
 
 const MAX_MESSAGE_BYTES: usize = 1_000;
 const MAX_NAME_BYTES: usize = 100;
+const MAX_NEEDS_BYTES: usize = 1 << 20;
 /// After so many rollbacks in a row, quotas apply to the next. A job that alternates between two would fill the disk.
 const FREE_ROLLBACKS: usize = 10;
 
@@ -234,6 +235,9 @@ fn check_fields(fields: &DeploymentRequest) -> Result<(), Error> {
         if name.as_ref().is_some_and(|name| name.len() > MAX_NAME_BYTES) {
             return Err(Error::TooLarge { what, limit: MAX_NAME_BYTES });
         }
+    }
+    if serde_json::to_vec(&fields.instances).is_ok_and(|json| json.len() > MAX_NEEDS_BYTES) {
+        return Err(Error::TooLarge { what: "field `instances`", limit: MAX_NEEDS_BYTES });
     }
     if let Some(LastStage { prefix, replaces }) = &fields.last_stage {
         Key::client(prefix)?;

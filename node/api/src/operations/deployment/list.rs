@@ -97,7 +97,7 @@ pub(crate) async fn details(
     let id = id.or(current).ok_or(Error::NoDeployment(None))?;
     let (of_prefix, mut shown) = (prefix.clone(), ShownValues::of(context));
     let oldest = context.database().oldest_revision();
-    let (stored, changes) = read(context, move |view| {
+    let (stored, changes, mut instances) = read(context, move |view| {
         let stored = find(view, &of_prefix, &id)?;
         let mut changes = Vec::new();
         for change in view.changed_keys(&of_prefix, &id)?.unwrap_or_default() {
@@ -107,10 +107,11 @@ pub(crate) async fn details(
                 break;
             }
         }
-        Ok((stored, changes))
+        Ok((stored, changes, view.instance_needs(&of_prefix, &id)?))
     })
     .await?;
-    Ok(DeploymentDetails { deployment: describe(context, &prefix, stored), changes })
+    instances.retain(|_, _| !context.caller.is_anonymous());
+    Ok(DeploymentDetails { deployment: describe(context, &prefix, stored), changes, instances })
 }
 
 /// `None` if the caller may not read the key.

@@ -7,7 +7,7 @@ use kvs_client::{ChangeAction, DeploymentState};
 use kvs_core::{Command, Condition};
 use kvs_runtime::database::deployments::DeployedPrefix;
 use kvs_storage::records::deployments::{
-    Basis, Current, DeploymentRecords, Entry, StoredEntry, StoredIntent,
+    Basis, Current, DeploymentRecords, Entry, IntentRecord, StoredEntry, StoredIntent,
 };
 use kvs_storage::writer::Write;
 
@@ -78,6 +78,7 @@ impl Prepared<'_> {
         }
         let changes: Vec<_> = plan.steps.iter().map(|step| &step.change).collect();
         writes.push(write_record(context, names.changes(id)?, &changes, always())?);
+        let intent = IntentRecord { intent, instances: fields.instances.clone() };
         writes.push(write_record(context, names.intent(id)?, &intent, always())?);
         if *kind != DeploymentKind::Commit {
             let current = Current { prefix: prefix.to_string(), id: Some(id.clone()), builds_on };

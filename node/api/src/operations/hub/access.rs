@@ -2,14 +2,17 @@
 
 use std::sync::Arc;
 
+use kvs_client::full::ANY_EDGE;
 use kvs_core::access::{AccessDecision, Action};
 use kvs_core::session::Session;
 use kvs_core::{Head, Key, Right, Timestamp, UserId, Version};
 use kvs_edge::message::Entry;
 use kvs_edge::receipt::Receipt;
+use kvs_edge::roll_call::{self, Call};
 use kvs_edge::{is_within, overlap, stamp};
 use kvs_runtime::database::edges::Received;
 use kvs_runtime::database::edges::terms::Terms;
+use kvs_runtime::database::roll_calls::{Client, Listener};
 use kvs_runtime::node::accounts::has_edge_token;
 use kvs_storage::caller::Caller;
 use kvs_storage::records::{Change, ChangesCursor, Operation, mirrored};
@@ -74,6 +77,37 @@ impl<'a> InvitedCaller<'a> {
 
     pub(super) fn last_report(&self, machine: Option<&String>) -> Option<Received> {
         known(self.context, |known| known.reports.get(&self.user)?.get(&machine.cloned()).cloned())
+    }
+
+    /// Makes a request for changes a part of roll calls. Machines that share an invitation are all unknown while one of them is
+    /// too old, since such a request does not name its machine.
+    pub(crate) fn listen(&self, followed: &[String], heard: Vec<Call>) -> Listener {
+        let answers =
+            known(self.context, |known| known.profiles(self.user).map(roll_call::answers).min());
+        let is_pulled =
+            |prefix: &&String| self.terms.grant.pull.iter().any(|at| is_within(prefix, at));
+        self.context.database().roll_calls().listen(Client {
+            user: ANY_EDGE.to_owned(),
+            name: self.name().to_owned(),
+            prefixes: followed.iter().filter(is_pulled).cloned().collect(),
+            answers: answers.unwrap_or(false),
+            heard: heard.into_iter().map(|call| call.id).collect(),
+        })
+    }
+
+    /// Its name in a roll call. With a shared invitation, that includes its machine, which must have reported.
+    pub(crate) fn instance_name(&self, machine: Option<&String>) -> Result<String, Error> {
+        match machine.filter(|_| self.terms.grant.shared) {
+            None => Ok(self.name().to_owned()),
+            Some(machine) if self.last_report(Some(machine)).is_some() => {
+                Ok(format!("{} on {machine}", self.name()))
+            }
+            Some(_) => Err(Error::NotGranted("this machine has not reported yet".to_owned())),
+        }
+    }
+
+    fn name(&self) -> &str {
+        self.context.caller.authenticated().map_or("", |user| user.name.as_str())
     }
 
     pub(super) fn receipt(&self) -> Receipt {

@@ -11,8 +11,10 @@ use kvs_core::cursor_key::CursorKey;
 use kvs_edge::invitation::Invitation;
 use kvs_edge::message::{LoggedIn, Login, Request, Response, WAIT_SECONDS, transfer_time};
 use kvs_edge::mirror::Fault;
+use kvs_edge::roll_call::{Call, calls_in, with_calls};
 use kvs_system::time::monotonic;
 use reqwest::Method;
+use serde_json::value::RawValue;
 use tokio_util::task::AbortOnDropHandle;
 
 use self::advice::Adviser;
@@ -25,7 +27,12 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 /// How often the edge leaves a node that is cut off. That may be the last one, with all edges on it.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(50);
 
+/// For how long requests name a roll call. A node of the hub that lags may begin to ask for it this late.
+const CALL_MEMORY: Duration = Duration::from_mins(1);
+
 type Answer = Result<Response, Fault>;
+/// An answer with its roll calls.
+type Received = Result<(Response, Vec<Call>), Fault>;
 
 pub struct HubConnection {
     invitation: Invitation,
@@ -40,7 +47,11 @@ pub struct HubConnection {
     /// Whether this is a route that the edge only tries, so that the hub can still correct it.
     is_on_trial: bool,
     /// A request that waits for changes. To cancel it for each push would cost a new connection.
-    waiting: Option<(Request, AbortOnDropHandle<Answer>)>,
+    waiting: Option<(Request, AbortOnDropHandle<Received>)>,
+    /// The roll calls that have yet to be answered.
+    new_calls: Vec<Call>,
+    /// The ids of all recent ones, with the time of their arrival.
+    heard: Vec<(String, Instant)>,
 }
 
 impl std::fmt::Debug for HubConnection {
@@ -67,6 +78,8 @@ impl HubConnection {
             is_disconnected: false,
             is_on_trial: false,
             waiting: None,
+            new_calls: Vec::new(),
+            heard: Vec::new(),
             next_search: monotonic(),
         })
     }
@@ -161,9 +174,11 @@ impl HubConnection {
         Ok(())
     }
 
-    async fn send_in_time(&self, request: Request) -> Answer {
+    async fn send_in_time(&self, request: Request) -> Received {
         match time_limit(&request) {
-            None => send(self.client(self.http.clone())?, request, self.adviser()).await,
+            None => {
+                send(self.client(self.http.clone())?, request, self.heard(), self.adviser()).await
+            }
             Some(limit) => {
                 // The hub is silent while a large push is on its way.
                 let http = if limit > READ_TIMEOUT {
@@ -172,7 +187,7 @@ impl HubConnection {
                     self.http.clone()
                 };
                 let late = format!("the hub did not answer within {} seconds", limit.as_secs());
-                let sending = send(self.client(http)?, request, self.adviser());
+                let sending = send(self.client(http)?, request, Vec::new(), self.adviser());
                 tokio::time::timeout(limit, sending).await.unwrap_or(Err(Fault::Unavailable(late)))
             }
         }
@@ -184,8 +199,8 @@ impl HubConnection {
             Some(waiting) if waiting.0 == request => waiting,
             _ => {
                 let (client, sent) = (self.client(self.http.clone()), request.clone());
-                let adviser = self.adviser();
-                let sending = async { send(client?, sent, adviser).await };
+                let (heard, adviser) = (self.heard(), self.adviser());
+                let sending = async { send(client?, sent, heard, adviser).await };
                 let sending = tokio::runtime::Handle::current().spawn(sending);
                 (request, AbortOnDropHandle::new(sending))
             }
@@ -195,7 +210,29 @@ impl HubConnection {
         self.finish(answer.unwrap_or_else(|error| Err(Fault::Unavailable(error.to_string()))))
     }
 
-    fn finish(&mut self, mut answer: Answer) -> Answer {
+    pub(super) fn take_calls(&mut self) -> Vec<(Call, Client)> {
+        let calls = std::mem::take(&mut self.new_calls).into_iter();
+        calls.filter_map(|call| Some((call, self.client(self.http.clone()).ok()?))).collect()
+    }
+
+    fn heard(&self) -> Vec<Call> {
+        let recent = self.heard.iter().filter(|(_, at)| at.elapsed() < CALL_MEMORY);
+        recent.map(|(id, _)| Call { id: id.clone(), prefixes: Vec::new() }).collect()
+    }
+
+    fn note_calls(&mut self, (response, calls): (Response, Vec<Call>)) -> Response {
+        self.heard.retain(|(_, at)| at.elapsed() < CALL_MEMORY);
+        for call in calls {
+            if self.heard.iter().all(|(id, _)| *id != call.id) {
+                self.heard.push((call.id.clone(), monotonic()));
+                self.new_calls.push(call);
+            }
+        }
+        response
+    }
+
+    fn finish(&mut self, received: Received) -> Answer {
+        let mut answer = received.map(|received| self.note_calls(received));
         if let Err(Fault::TokenRefused(cause)) = answer {
             answer = Err(Fault::Unavailable(cause));
         }
@@ -258,9 +295,18 @@ fn time_limit(request: &Request) -> Option<Duration> {
     Some(ANSWER_TIMEOUT + transfer_time(bytes as u64))
 }
 
-async fn send(client: Client, request: Request, adviser: Adviser) -> Answer {
-    let answer = client.call_route(Method::POST, "api/mirror", &request).await;
-    answer.map_err(|error| adviser.fault(&error))
+async fn send(client: Client, request: Request, heard: Vec<Call>, adviser: Adviser) -> Received {
+    let answer = if heard.is_empty() || !matches!(request, Request::Changes(_)) {
+        client.call_route(Method::POST, "api/mirror", &request).await
+    } else {
+        client
+            .call_route(Method::POST, "api/mirror", &with_calls(serde_json::json!(request), &heard))
+            .await
+    };
+    let text: Box<RawValue> = answer.map_err(|error| adviser.fault(&error))?;
+    let unexpected =
+        |error| Fault::Unavailable(format!("the answer of the hub is unexpected: {error}"));
+    Ok((serde_json::from_str(text.get()).map_err(unexpected)?, calls_in(text.get().as_bytes())))
 }
 
 fn http(invitation: &Invitation, read_timeout: Duration) -> Result<Transport, Fault> {

@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvs_client::Client;
 use kvs_core::audit::Subject;
 use kvs_core::engine::DiskFault;
 use kvs_core::{
@@ -15,6 +16,7 @@ use kvs_edge::invitation::{Invitation, hash_secret};
 use kvs_edge::message::{Entry, MAX_KEYS, Profile, Range, Report, Request, Response};
 use kvs_edge::mirror::{Fault, Host, Incoming, Journals, Local, LocalChanges, State};
 use kvs_edge::receipt::Run;
+use kvs_edge::roll_call::Call;
 use kvs_edge::status::Direction;
 use kvs_storage::caller::Caller;
 use kvs_storage::records::mirrored::{self, RowRange};
@@ -64,6 +66,11 @@ impl MirrorHost {
             has_lacked_space: false,
             node,
         })
+    }
+
+    /// The roll calls that the hub has sent since the last time, each with a client for its answer.
+    pub(super) fn take_calls(&mut self) -> Vec<(Call, Client)> {
+        self.hub.take_calls()
     }
 
     /// Another node may take over at once, and this one does not receive its writes. In the second until this mirror is

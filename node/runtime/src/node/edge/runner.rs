@@ -19,7 +19,7 @@ use tokio::time::sleep;
 use super::departure::resign;
 use super::host::MirrorHost;
 use super::standby::Standby;
-use super::{load_invitation, recovery, route, with_named_files};
+use super::{load_invitation, recovery, roll_call, route, with_named_files};
 use crate::database::edges::OwnMirror;
 use crate::node::Node;
 
@@ -187,6 +187,7 @@ async fn mirror(node: &Arc<Node>, run: Run, invitation: &Invitation, own: Box<Ow
     loop {
         let pause = mirror.step().await;
         node.database.edges().write().running = Some(mirror.state().clone());
+        roll_call::answer_calls(node, &mut mirror);
         sleep(pause).await;
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashSet};
 
 use kvs_client::DeploymentState;
-use kvs_client::full::{CheckResult, DeploymentKind, LastStage};
+use kvs_client::full::{CheckResult, DeploymentKind, InstanceNeed, LastStage};
 use kvs_core::{Key, Kind, NodeId, Prefix, Timestamp, UnixMillis, Version, VersionId};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -29,6 +29,16 @@ pub struct StoredIntent {
     pub last_stage: Option<LastStage>,
     /// Release 0.3 has recorded none.
     pub basis: Option<Basis>,
+}
+
+/// The whole record of an intent. Only a rollout that continues reads the needs, and lists of deployments skip them.
+#[doc(hidden)]
+#[derive(Debug, Serialize, Deserialize)]
+pub struct IntentRecord {
+    #[serde(flatten)]
+    pub intent: StoredIntent,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub instances: BTreeMap<String, InstanceNeed>,
 }
 
 /// The versions that a deployment has found. Its time does not identify them, since other nodes write concurrently.
@@ -97,6 +107,17 @@ impl View<'_> {
             }
         }
         Ok(keys)
+    }
+
+    /// What the check of a deployment expects of the instances of each user.
+    #[doc(hidden)]
+    pub fn instance_needs(
+        &self,
+        prefix: &Key,
+        id: &str,
+    ) -> Result<BTreeMap<String, InstanceNeed>, StoreError> {
+        let record = self.parsed::<IntentRecord>(&DeploymentRecords::of(prefix).intent(id)?)?;
+        Ok(record.map(|record| record.instances).unwrap_or_default())
     }
 
     /// For a deployment of release 0.3, this is what its entry implies.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use kvs_client::JSON_CONTENT_TYPE;
+use kvs_core::Prefix;
 use kvs_core::session::Session;
 use kvs_storage::records::{ChangesCursor, Cursor as _, TimePosition, TimeRange};
 use kvs_storage::store::StoreError;
@@ -14,8 +15,8 @@ use crate::http::handler::response::{ListBody, with_type};
 use crate::http::request::session::preference;
 use crate::http::routes::consul::HeldTime;
 use crate::http::{Call, HandlerResult, Problem};
-use crate::operations::absence;
 use crate::operations::cursor_cipher::CursorCipher;
+use crate::operations::{absence, roll_call};
 
 pub(super) async fn by_time(
     call: Call,
@@ -81,6 +82,7 @@ async fn long_poll(
     wait: Duration,
 ) -> HandlerResult {
     let format = Format::of(&call, &selection, bounds);
+    let _unknown = roll_call::listen(&call, selection.prefixes.iter().map(Prefix::as_str), false);
     let mut watcher = Watcher::new(&call, selection, from)?;
     let deadline = Instant::now() + wait;
     let mut held = Duration::ZERO;
@@ -146,7 +148,7 @@ impl Format {
 }
 
 fn settles(call: &Call) -> bool {
-    preference(&call.headers, "settle").is_some()
+    preference(&call.headers, "settle").is_some_and(|seconds| !seconds.is_empty())
 }
 
 /// Writes changes. Returns the last one's position if not all of them fit.

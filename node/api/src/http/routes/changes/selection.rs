@@ -84,6 +84,10 @@ impl After {
         })
     }
 
+    pub(crate) const fn cursor(&self) -> Option<&ChangesCursor> {
+        if let Self::Cursor(cursor) = self { Some(cursor) } else { None }
+    }
+
     /// Whether the client has yet to get the whole content.
     pub(crate) const fn lacks_content(&self) -> bool {
         match self {

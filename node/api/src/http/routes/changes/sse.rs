@@ -15,6 +15,7 @@ use axum::body::Body;
 use futures_util::{TryStreamExt as _, stream};
 use http::header::{ACCEPT, CACHE_CONTROL, CONTENT_TYPE as CONTENT_TYPE_HEADER, RETRY_AFTER};
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
+use kvs_core::Prefix;
 use kvs_runtime::node::Node;
 use kvs_storage::records::{ChangesCursor, ResetCause};
 
@@ -27,7 +28,7 @@ pub(crate) use self::signals::requested_heartbeat;
 use super::{After, Selection, Watcher};
 use crate::http::handler::response::with_type;
 use crate::http::{Call, HandlerResult, Problem};
-use crate::operations::Error;
+use crate::operations::{Error, roll_call};
 
 /// The media type of server-sent events.
 pub(crate) const CONTENT_TYPE: &str = "text/event-stream";
@@ -64,13 +65,18 @@ pub(crate) fn open(
         selection.check_scopes(&call.caller)?;
     }
     let lacks_content = after.as_ref().is_some_and(After::lacks_content);
+    let resumed = after.as_ref().and_then(After::cursor).cloned();
+    let is_instance = preferences.is_instance;
     let Beginning { position, is_reload, reset } = Beginning::of(&call.node, after, preferences)?;
     if store == Some(Store::Same) && reset == Some(ResetCause::OtherStore) {
         return Err(Problem::CursorUnknown);
     }
-    let watcher = Watcher::new(call, selection, position)?;
+    let mut watcher = Watcher::new(call, selection, position)?;
+    resumed.filter(|_| reset.is_none()).inspect(|cursor| watcher.check_access_since(cursor));
+    let prefixes = watcher.selection().prefixes.iter().map(Prefix::as_str);
+    let listener = roll_call::listen(call, prefixes, is_instance);
     let contact = Contact::new(call.shared.watchers.outages());
-    let feed = Feed::new(watcher, contact, lacks_content, settle);
+    let feed = Feed::new(watcher, listener, contact, lacks_content, settle);
     let chunks = signals::with_heartbeats(feed.into_stream(reset), heartbeat);
     let parts = chunks
         .map_ok(|parts| stream::iter(parts.into_iter().map(Ok::<_, io::Error>)))

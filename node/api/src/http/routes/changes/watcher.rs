@@ -11,6 +11,7 @@ use kvs_core::{Prefix, Right, UnixMillis};
 use kvs_runtime::node::Node;
 use kvs_storage::caller::Caller;
 use kvs_storage::records::ChangesCursor;
+use kvs_storage::records::roll_calls::MarkerPosition;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
@@ -119,9 +120,20 @@ impl Watcher {
         &self.cursor
     }
 
-    /// Whether the caller's scopes or groups have changed since the last call.
+    /// Whether the caller may read other keys than at the last call: its scopes or groups have changed, or metadata that
+    /// governs its keys.
     pub(crate) fn take_new_rights(&mut self) -> bool {
-        std::mem::take(&mut self.reader.has_new_rights)
+        std::mem::take(&mut self.reader.has_new_rights) && !self.reader.caller.is_unrestricted()
+    }
+
+    /// Notes the same for the time since the client got a cursor.
+    pub(crate) fn check_access_since(&mut self, cursor: &ChangesCursor) {
+        self.reader.has_new_rights |= self.node.database().access_changes().are_after(cursor);
+    }
+
+    /// Waits until the next batches can reach a marker. That is far cheaper than a read of the log for each client.
+    pub(crate) async fn wait_for_shared_reader(&self, marker: MarkerPosition) {
+        self.subscription.watchers().until_announced(&self.node, marker.sequence).await;
     }
 
     /// Makes the next batch come from a snapshot that is taken after this call.
@@ -195,7 +207,7 @@ impl Watcher {
     fn take_shared(&mut self, limit: usize) -> Option<Batch> {
         let mut delivery = match std::mem::replace(&mut self.source, Source::Log) {
             Source::Log => return None,
-            Source::Mailbox => self.subscription.take()?,
+            Source::Mailbox => self.empty_mailbox()?,
             Source::Taken(rest) => rest,
         };
         if let Some(position) = delivery.quiet_until.take() {
@@ -220,6 +232,10 @@ impl Watcher {
         })
     }
 
+    fn empty_mailbox(&mut self) -> Option<Delivery> {
+        self.subscription.take().inspect(|mail| self.reader.has_new_rights |= mail.has_new_metadata)
+    }
+
     async fn read_log(&mut self, bounds: Bounds) -> Result<Option<Batch>, Problem> {
         let room = Room::new(self.node.database(), self.permit.user(), bounds.bytes).patient();
         loop {
@@ -238,7 +254,7 @@ impl Watcher {
         // The wait may have been long.
         self.reader.update_rights(&self.node)?;
         // The log has what is in the mailbox.
-        drop(self.subscription.take());
+        drop(self.empty_mailbox());
         let (selection, from) = (self.subscription.selection().clone(), self.cursor.clone());
         let present = self.node.present();
         let reading = self.node.database().view(&self.reader.caller, move |view| {

@@ -20,7 +20,7 @@ use kvs_core::id::NodeTag;
 use kvs_core::{Key, Kind, Prefix, RecordId, Timestamp};
 use kvs_runtime::node::Node;
 use kvs_runtime::node::edge::stale::StalePrefixes;
-use kvs_storage::records::{ChangesCursor, KeyFilter, LocalPosition, SharedProgress};
+use kvs_storage::records::{ChangesCursor, KeyFilter, LocalPosition, Operation, SharedProgress};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
@@ -119,6 +119,14 @@ impl Watchers {
         self.outages.subscribe()
     }
 
+    /// Waits until the commits up to this one have been handed over, or the node stops.
+    pub(crate) async fn until_announced(&self, node: &Node, sequence: u64) {
+        let mut announced = self.announced.subscribe();
+        let waiting = announced.wait_for(|position| *position >= sequence);
+        let _finishing =
+            node.database().lifecycle().finishing_requests().run_until_cancelled(waiting).await;
+    }
+
     fn update_outages(&self, node: &Node) {
         let current = Outages { cut_off: node.cut_off_for(), stale: node.stale_prefixes() };
         self.outages.send_if_modified(|known| {
@@ -161,7 +169,9 @@ impl Watchers {
 impl KeyFilter for Watchers {
     fn includes(&self, key: &Key) -> bool {
         let (row, state) = (row_of(key), self.lock());
-        let has_topic = state.topics.of(&row).next().is_some();
+        // Its metadata may govern the keys of a topic below it.
+        let has_topic = state.topics.of(&row).next().is_some()
+            || state.topics.below(&rows_below(key)).next().is_some();
         has_topic || state.queries.depend_on(key, &row)
     }
 }
@@ -170,6 +180,7 @@ impl State {
     /// Hands over the changes that follow `from`. A mailbox holds up to `backlog` bytes. Returns the tasks to wake.
     fn deliver(&mut self, events: &[Event], from: LocalPosition, backlog: usize) -> Vec<Waker> {
         self.queries.wake(events.iter().map(|event| &*event.shared));
+        let mut wakers = self.note_metadata(events, from);
         let mut by_topic = BTreeMap::<u64, (&Topic, Vec<Event>)>::new();
         for event in events {
             let row = row_of(&event.shared.change.key);
@@ -178,7 +189,6 @@ impl State {
                 events.push(event.clone());
             }
         }
-        let mut wakers = Vec::new();
         for (topic, events) in by_topic.into_values() {
             let bytes = events.iter().map(Event::bytes).sum();
             let events = Arc::<[Event]>::from(events);
@@ -188,6 +198,19 @@ impl State {
             }
         }
         wakers
+    }
+
+    /// Notifies the watchers whose keys new metadata may hide or reveal. Returns the tasks to wake.
+    fn note_metadata(&mut self, events: &[Event], from: LocalPosition) -> Vec<Waker> {
+        let changes = events.iter().map(|event| &event.shared.change);
+        let mut governed = BTreeMap::new();
+        for change in changes.filter(|change| change.operation == Operation::Metadata) {
+            let (row, below) = (row_of(&change.key), rows_below(&change.key));
+            let topics = self.topics.of(&row).chain(self.topics.below(&below));
+            governed.extend(topics.map(|topic| (topic.id, topic)));
+        }
+        let ids = governed.into_values().flat_map(|topic| &topic.mailboxes);
+        ids.filter_map(|id| self.mailboxes.get_mut(id)?.note_metadata(from)).collect()
     }
 
     /// Makes everybody read by themselves: it is unknown what follows `from`. Returns the tasks to wake.
@@ -215,6 +238,10 @@ pub(crate) struct Subscription {
 }
 
 impl Subscription {
+    pub(crate) fn watchers(&self) -> &Watchers {
+        &self.watchers
+    }
+
     pub(crate) const fn selection(&self) -> &Arc<Selection> {
         &self.selection
     }
@@ -280,6 +307,10 @@ impl Drop for Subscription {
 
 fn row_of(key: &Key) -> Vec<u8> {
     RecordId::value(key.clone()).encode()
+}
+
+fn rows_below(key: &Key) -> Vec<u8> {
+    Prefix::Under(key.clone()).range(Kind::Value).0
 }
 
 /// What the rows of the values at and below a prefix begin with.

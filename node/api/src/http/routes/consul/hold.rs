@@ -19,7 +19,7 @@ use super::ConsulError;
 use super::answer::{Answer, Selection};
 use crate::http::handler::query::Query;
 use crate::http::{Call, Problem};
-use crate::operations::{Error, scopes};
+use crate::operations::{Error, roll_call, scopes};
 
 /// By default, and at most.
 const DEFAULT_WAIT: Duration = Duration::from_mins(5);
@@ -95,6 +95,8 @@ impl Blocking {
             call.caller.subject(),
             selection,
         )?;
+        let _unknown =
+            roll_call::listen(call, [selection.path.as_str().trim_end_matches('/')], false);
         watch.rows.catch_up(&node).await;
         let mut accounts = node.database().authenticator().changes();
         let has_rights = call.caller.authenticated().is_some();

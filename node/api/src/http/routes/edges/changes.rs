@@ -1,12 +1,15 @@
 //! Lets an edge wait for changes. It shares the one reader of the log with all other watchers.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_client::JSON_CONTENT_TYPE;
 use kvs_core::{Key, Prefix, Timestamp};
 use kvs_edge::invitation::MAX_PREFIXES;
 use kvs_edge::message::{Changes, Follow, MAX_KEYS, Response, Settlement, WAIT_SECONDS};
+use kvs_edge::roll_call::{self, calls_in, with_calls};
 use kvs_storage::records::Cursor as _;
+use kvs_storage::records::roll_calls::Call as RollCall;
 use tokio::time::Instant;
 
 use crate::http::handler::response::{serialize, with_type};
@@ -37,6 +40,7 @@ pub(super) async fn answer(mut call: Call, mut follow: Follow) -> HandlerResult 
     let mut assignments = node.database().edges().assignments();
     let (mut outages, mut stale_at_first) = (call.shared.watchers.outages(), None);
     let edge = InvitedCaller::new(&mut call.context)?;
+    let listener = edge.listen(&follow.prefixes, calls_in(&call.body));
     let (visibility, mut announcer) = (edge.visibility(), Announcer::new(&edge, &follow));
     if let Some(confirmation) = follow.confirmation.take() {
         delivery::confirm(&edge, &follow.prefixes, confirmation);
@@ -52,6 +56,9 @@ pub(super) async fn answer(mut call: Call, mut follow: Follow) -> HandlerResult 
             // The shared reader may not have reached these deployments yet.
             watcher.leave_shared();
         }
+        if let Some(marker) = listener.awaited() {
+            watcher.wait_for_shared_reader(marker).await;
+        }
         let since = watcher.cursor().position.expired;
         let batch = watcher.read(BOUNDS).await?.ok_or(Problem::CursorUnknown)?;
         let edge = InvitedCaller::new(&mut call.context)?;
@@ -59,6 +66,7 @@ pub(super) async fn answer(mut call: Call, mut follow: Follow) -> HandlerResult 
         let (mut changes, room) = Box::pin(describe(&edge, &follow, batch, since)).await?;
         let is_whole = changes.settlement == Some(Settlement::Whole);
         changes.announcement = announcement.filter(|_| is_whole);
+        let calls = if is_whole { listener.take_calls(watcher.cursor()) } else { Vec::new() };
         // Edges of release 0.2 have no stamp, and learn of other groups only in this way.
         if follow.stamp.is_none() && visibility != edge.visibility() {
             changes.metadata.clone_from(&follow.prefixes);
@@ -72,12 +80,12 @@ pub(super) async fn answer(mut call: Call, mut follow: Follow) -> HandlerResult 
         if !(follow.wait || is_passing)
             || changes.is_cut_off != follow.was_cut_off
             || has_other_stale
-            || !changes.is_empty()
+            || !(changes.is_empty() && calls.is_empty())
             || follow.is_holding && is_whole
             || deadline <= now
             || node.database().lifecycle().ending_streams().is_cancelled()
         {
-            return Ok(respond(&follow, Changes { lacks_awaited, ..changes }, room, held));
+            return Ok(respond(&follow, Changes { lacks_awaited, ..changes }, &calls, room, held));
         }
         drop(room);
         if !changes.more {
@@ -85,6 +93,7 @@ pub(super) async fn answer(mut call: Call, mut follow: Follow) -> HandlerResult 
             tokio::select! {
                 () = watcher.wait(check.map_or(deadline, |check| deadline.min(now + check))) => {}
                 () = announcer.changed() => {}
+                () = listener.called() => {}
                 Ok(()) = accounts.changed() => {}
                 Ok(()) = assignments.changed() => {}
                 Ok(()) = disk.changed() => {}
@@ -157,16 +166,26 @@ fn shorten(batch: &mut Batch) {
 fn respond(
     follow: &Follow,
     mut changes: Changes,
+    calls: &[Arc<RollCall>],
     room: Room,
     held: Duration,
 ) -> http::Response<axum::body::Body> {
-    let is_empty = changes.is_empty();
+    let is_empty = changes.is_empty() && calls.is_empty();
     if is_empty && follow.wait && !follow.is_holding {
         // Idle edges may pay for each byte.
         changes.settlement = None;
     }
     let (is_abridged, answer) = (follow.stamp.is_some() && is_empty, Response::Changes(changes));
-    let body = if is_abridged { serialize(&answer.abridged()) } else { serialize(&answer) };
+    let for_edge = |call: &Arc<RollCall>| roll_call::Call {
+        id: call.id.clone(),
+        prefixes: call.prefixes.clone(),
+    };
+    let calls: Vec<_> = calls.iter().map(for_edge).collect();
+    let body = if is_abridged || !calls.is_empty() {
+        serialize(&with_calls(answer.abridged(), &calls))
+    } else {
+        serialize(&answer)
+    };
     let mut response = with_type(JSON_CONTENT_TYPE, room.hold(body));
     response.extensions_mut().insert(HeldTime(held));
     response

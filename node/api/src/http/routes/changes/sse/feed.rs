@@ -9,6 +9,7 @@ use futures_util::{Stream, StreamExt as _, stream};
 use kvs_client::Reset;
 use kvs_core::VersionId;
 use kvs_core::fields::Field;
+use kvs_runtime::database::roll_calls::Listener;
 use kvs_storage::records::{Change, ChangesCursor, Cursor as _, ResetCause};
 use serde::Serialize;
 use tokio::time::Instant;
@@ -30,6 +31,7 @@ const REMEMBERED_CONFLICTS: usize = 1_024;
 /// The stream of one client.
 pub(super) struct Feed {
     watcher: Watcher,
+    listener: Listener,
     contact: Contact,
     conflicts: SentConflicts,
     /// Only if the client has asked for the event `settled`.
@@ -47,6 +49,7 @@ pub(super) struct Feed {
 impl Feed {
     pub(super) fn new(
         watcher: Watcher,
+        listener: Listener,
         contact: Contact,
         lacks_content: bool,
         settle: Option<Duration>,
@@ -57,6 +60,7 @@ impl Feed {
         let scan = lacks_content.then(|| Box::new(watcher.cursor().clone()));
         Self {
             watcher,
+            listener,
             contact,
             conflicts,
             settling,
@@ -106,7 +110,11 @@ impl Feed {
                     biased;
                     () = self.watcher.wait(deadline) => {}
                     () = self.contact.changed() => {}
+                    () = self.listener.called() => {}
                 }
+            }
+            if let Some(marker) = self.listener.awaited() {
+                self.watcher.wait_for_shared_reader(marker).await;
             }
             if self.watcher.node().database().lifecycle().ending_streams().is_cancelled() {
                 return Ok(None);
@@ -179,14 +187,17 @@ impl Feed {
     fn mark(&mut self, position: &ChangesCursor, is_whole: bool, chunk: &mut Chunk) {
         let is_behind = position.is_ahead();
         let mut mark = Mark { behind: is_behind.then_some(true), ..Mark::default() };
+        let mut calls = Vec::new();
         if let Some(settling) = &mut self.settling {
             // A proof can be missing for hours, in which no application with a short timeout could start.
             if self.scan.is_some() && !is_whole {
                 settling.deduct(self.watcher.time_without_proof(), Instant::now());
             }
             let has_news = std::mem::replace(&mut self.is_behind, is_behind) != is_behind;
+            calls
+                .extend(is_whole.then(|| self.listener.take_calls(position)).into_iter().flatten());
             let step = Step {
-                has_changes: has_news || !chunk.is_empty(),
+                has_changes: has_news || !calls.is_empty() || !chunk.is_empty(),
                 is_idle: self.is_idle,
                 is_whole,
             };
@@ -196,10 +207,12 @@ impl Feed {
         }
         if self.scan.take().is_some() {
             let lacks = position.lacking().map(|span| span.map(|time| time.0));
-            let data = Mark { whole: mark.whole.filter(|whole| !whole), lacks, ..mark }.to_json();
+            let data =
+                Mark { whole: mark.whole.filter(|whole| !whole), lacks, ..mark.clone() }.to_json();
             chunk.event("caught-up", position, &data);
         }
         if mark.whole.is_some() {
+            mark.calls = calls.iter().map(|call| call.id.clone()).collect();
             chunk.text(&["event: settled\ndata: ", &mark.to_json(), "\n\n"]);
         }
     }
@@ -228,7 +241,7 @@ struct ResetWithCause {
 }
 
 /// The data of `caught-up` and `settled`.
-#[derive(Default, Serialize)]
+#[derive(Clone, Default, Serialize)]
 struct Mark {
     #[serde(skip_serializing_if = "Option::is_none")]
     whole: Option<bool>,
@@ -240,6 +253,9 @@ struct Mark {
     /// The node's time in Unix milliseconds, by which a copy lets values expire. The client's clock may be wrong.
     #[serde(skip_serializing_if = "Option::is_none")]
     now: Option<u64>,
+    /// The ids of the roll calls that the client has to answer.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    calls: Vec<String>,
 }
 
 impl Mark {

@@ -23,6 +23,8 @@ pub(super) struct Preferences {
     /// Whether to refuse a stream that the caller's scopes would leave empty.
     pub(super) is_strict: bool,
     pub(super) store: Option<Store>,
+    /// Whether the client answers roll calls.
+    pub(super) is_instance: bool,
 }
 
 /// Whether a client accepts another store than that of its cursor. It may have the addresses of other nodes.
@@ -48,6 +50,7 @@ impl Preferences {
         Self {
             settle: seconds.map(|seconds| Duration::from_secs(seconds.into())),
             reload: reload.and_then(|text| ChangesCursor::from_text(text).ok()),
+            is_instance: seconds.is_some() && preference(headers, "instance").is_some(),
             is_strict: strict::is_preferred(headers),
             store: [Store::Same, Store::Any]
                 .into_iter()

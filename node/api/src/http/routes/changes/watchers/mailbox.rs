@@ -46,6 +46,7 @@ pub(super) struct Mail {
     /// See [`Delivery`]. `None` while there is nothing.
     quiet_until: Option<LocalPosition>,
     has_gap: bool,
+    has_new_metadata: bool,
 }
 
 /// The content of a mailbox.
@@ -55,6 +56,8 @@ pub(crate) struct Delivery {
     /// All changes up to `progress`; `None` if there were too many, or some are unknown.
     pub(crate) events: Option<VecDeque<Event>>,
     pub(crate) progress: Arc<SharedProgress>,
+    /// Whether metadata has changed at, below or above the watched keys. The watcher may be unable to see that change itself.
+    pub(crate) has_new_metadata: bool,
 }
 
 impl Mailbox {
@@ -88,7 +91,14 @@ impl Mailbox {
     /// Notes that changes after `from` are missing. Returns the task to wake.
     pub(super) fn interrupt(&mut self, from: LocalPosition) -> Option<Waker> {
         let quiet_until = self.mail.quiet_until.or(Some(from));
-        self.mail = Mail { quiet_until, has_gap: true, ..Mail::default() };
+        self.mail = Mail { parts: Vec::new(), bytes: 0, quiet_until, has_gap: true, ..self.mail };
+        self.waker.take()
+    }
+
+    /// Notes that metadata after `from` governs watched keys. Returns the task to wake.
+    pub(super) fn note_metadata(&mut self, from: LocalPosition) -> Option<Waker> {
+        self.mail.quiet_until.get_or_insert(from);
+        self.mail.has_new_metadata = true;
         self.waker.take()
     }
 
@@ -114,6 +124,11 @@ impl Mail {
         events.sort_by_key(|event| event.number);
         events.dedup_by_key(|event| event.number);
         let events = (!self.has_gap).then(|| events.into());
-        Delivery { quiet_until: self.quiet_until, events, progress }
+        Delivery {
+            quiet_until: self.quiet_until,
+            events,
+            progress,
+            has_new_metadata: self.has_new_metadata,
+        }
     }
 }

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use kvs_core::Key;
 use kvs_core::consul::PrefixMap;
-use kvs_core::{Key, Kind, Prefix};
 use kvs_runtime::node::Node;
 use kvs_storage::records::{Operation, SharedChange};
 use tokio::sync::watch;
 
-use super::{Watchers, row_of};
+use super::{Watchers, row_of, rows_below};
 
 #[derive(Default)]
 pub(super) struct Queries {
@@ -66,10 +66,6 @@ impl Queries {
     }
 }
 
-fn rows_below(key: &Key) -> Vec<u8> {
-    Prefix::Under(key.clone()).range(Kind::Value).0
-}
-
 impl Watchers {
     /// Watches the values whose rows begin with `rows`.
     pub(crate) fn watch_rows(self: &Arc<Self>, node: &Arc<Node>, rows: Vec<u8>) -> RowWatch {
@@ -98,10 +94,7 @@ impl RowWatch {
     /// Waits until everything is announced that was committed before. Otherwise a client could miss its own write.
     pub(crate) async fn catch_up(&self, node: &Node) {
         let last = *node.database().writer().committed().borrow();
-        let mut announced = self.watchers.announced.subscribe();
-        let waiting = announced.wait_for(|position| *position >= last);
-        let _finishing =
-            node.database().lifecycle().finishing_requests().run_until_cancelled(waiting).await;
+        self.watchers.until_announced(node, last).await;
     }
 
     /// A number that is the same for all who watch these rows, until they change. That ends the next [`Self::changed`].

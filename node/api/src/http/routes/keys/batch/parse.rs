@@ -177,6 +177,7 @@ pub(crate) fn deployment(
         "schemas",
         "stage",
         "last_stage",
+        "instances",
     ];
     let (items, deployment) = request(body, settings, "a deployment", fields)?;
     Ok((deployment, all_or_none(items.unwrap_or_default(), body, settings)?))
