@@ -24,9 +24,9 @@ use clap::{Parser, Subcommand};
 use clap_complete::Shell;
 use kvs_cli::{
     CommandResult, RunBlocking as _, accounts, background, bench, config, conflicts, copy, delete,
-    deploy, diff, edit, env, erase, export, failure, get, grep, history, import, list, member,
-    metadata, output, put, render, retention, rollback, schema, session, site, status, systemd,
-    token, ui, usage, watch,
+    deploy, diff, edit, env, erase, export, failure, get, grep, history, import, instances, list,
+    member, metadata, output, put, render, retention, rollback, schema, session, site, status,
+    systemd, token, ui, usage, watch,
 };
 use kvs_system::config::Environment;
 
@@ -114,6 +114,7 @@ enum Command {
     Apply(deploy::Apply),
     #[command(alias = "deployments")]
     Deployment(deploy::Deployments),
+    Instances(instances::Instances),
     Export(export::Export),
     Import(import::Import),
     Backup(backup::Backup),
@@ -210,6 +211,7 @@ impl Command {
             Self::Plan(plan) => plan.run_blocking(&environment),
             Self::Apply(apply) => apply.run_blocking(&environment),
             Self::Deployment(deployment) => deployment.run_blocking(&environment),
+            Self::Instances(instances) => instances.run_blocking(&environment),
             Self::Export(export) => export.run_blocking(&environment),
             Self::Import(import) => import.run_blocking(&environment),
             Self::Backup(backup) => backup.run(&environment),

@@ -39,7 +39,8 @@ macro_rules! run_blocking {
 run_blocking! {
     accounts::Groups, accounts::Users, conflicts::Conflicts, copy::Copy, copy::Move, delete::Delete,
     deploy::Apply, deploy::Deployments, deploy::Plan, diff::Diff, edit::Edit, erase::Erase,
-    export::Export, get::Get, grep::Grep, history::History, history::Restore, import::Import, list::Ls,
+    export::Export, get::Get, grep::Grep, history::History, history::Restore, import::Import,
+    instances::Instances, list::Ls,
     list::Tree, member::Members, metadata::Chmod, metadata::Chown, metadata::Explain,
     metadata::Stat, put::Put, render::Render, retention::Retentions, rollback::Rollback,
     schema::Schemas, site::Sites, status::Status, token::Tokens, ui::Ui, usage::Du, usage::Quotas,

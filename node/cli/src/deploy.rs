@@ -5,7 +5,7 @@
 //! 2. `plan` finds the differences, and `refusals` the reasons against them, both without I/O. `review` adds `violations` of
 //!    schemas, and the reasons of the node, of `commits` and of the `access` to keys.
 //! 3. `schedule` decides what each stage needs. `rollout` writes the `stage`, waits for its `delivery`, runs the `check`, and
-//!    undoes all stages if that fails.
+//!    undoes all stages if that fails. A check is a `script`, an `instance_check` with its `verdict`, or both.
 //!
 //! `records` has `kvs deployment`, and `revert` what that shares with `kvs rollback`. [`unattended`] takes the same steps for the
 //! operator.
@@ -18,6 +18,7 @@ mod commits;
 mod delivery;
 mod exit;
 mod git;
+mod instance_check;
 mod interruption;
 mod layers;
 mod lookup;
@@ -36,6 +37,7 @@ mod revert;
 mod review;
 mod rollout;
 mod schedule;
+mod script;
 mod secrets;
 mod settings;
 mod source;
@@ -45,6 +47,7 @@ mod status;
 mod target;
 pub mod unattended;
 mod unmatched;
+mod verdict;
 mod violations;
 mod writer;
 
@@ -71,7 +74,7 @@ use self::source::{Purpose, SourceOptions};
 use self::state::Caller;
 pub(crate) use self::state::values;
 use self::target::Target;
-pub(crate) use self::target::{below, name_below};
+pub(crate) use self::target::{below, name_below, parse_prefix};
 pub(crate) use self::writer::Writer;
 pub use self::writer::new_id;
 use crate::remote::Remote;
@@ -127,15 +130,16 @@ pub struct Plan {
 ///
 /// Shows the differences and asks. Keys without a file are deleted. Files are read as by `kvs import`, but an invalid one
 /// stops everything. The file kvs-apply.yaml in the folder can name stages, schemas, modes and a retention period.
+/// A stage with `instances` stays only if those applications accept its values and keep running.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   kvs apply config --under shop -m 'Larger carts'
-  kvs apply config --yes --check ./healthy --for 10m
+  kvs apply config --yes --check ./error-rate --for 10m
   kvs apply config --stage prod --yes
   kvs apply reviewed.plan --yes --wait=90%
 
-Exit codes: 0 success, 1 refused, 2 wrong usage, 3 no node at the address, 5 written but not confirmed at --timeout, \
+Exit codes: 0 success, 1 refused, 2 wrong usage, 3 no node at the address, 5 not confirmed at --timeout, \
 6 check failed and all stages undone, 7 undo failed or outcome unknown.")]
 pub struct Apply {
     /// Folder or file with the values, or a file from `kvs plan --out`
@@ -217,8 +221,9 @@ impl Plan {
 
 impl Apply {
     pub async fn run(self, environment: &Environment) -> CommandResult {
-        let (check, remote) = (self.check.check()?, &self.common.remote);
+        let (script, remote) = (self.check.script()?, &self.common.remote);
         let (target, origin) = self.common.read(&self.folder, Purpose::Deployment, false)?;
+        let check = self.check.check(script, &target, self.wait)?;
         let message = self.message.as_deref().or(target.subject.as_deref()).unwrap_or_default();
         let client = remote.fixed_client(environment).await?;
         let review = self.common.review(&client, (&target, &origin), Some(message)).await?;
@@ -228,7 +233,7 @@ impl Apply {
         review.approve(plans, check.as_ref().zip(Some(self.wait.timeout.into()))).await?;
         if !plans.iter().all(plan::Plan::is_empty) {
             terminal::confirm(self.yes, "Apply?")?;
-        } else if check.is_some() && plans.iter().any(|plan| plan.unchecked().is_some()) {
+        } else if plans.iter().any(|plan| check::resumes(check.as_ref(), plan)) {
             terminal::confirm(
                 self.yes,
                 "Repeat the unfinished check, and undo its rollout if it fails?",

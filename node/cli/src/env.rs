@@ -8,13 +8,14 @@ use std::pin::pin;
 
 use clap::Args;
 use futures_util::StreamExt as _;
+use kvs_client::full::RefusalReason;
 use kvs_system::config::Environment;
 use rustix::process::Signal;
 
 use self::program::{EndOptions, Program};
 use self::variables::{Naming, Variables};
 use crate::difference::looks_secret;
-use crate::follow::{FollowOptions, Follower, Selection, Snapshot};
+use crate::follow::{FollowOptions, Follower, Selection, SharedAcceptance, Snapshot};
 use crate::process::{Children, Signals, ended_by, replace_with};
 use crate::remote::Remote;
 use crate::{CommandResult, Failure, block_on, format, output, session};
@@ -95,7 +96,9 @@ impl Env {
 
     async fn follow(&self, environment: &Environment) -> CommandResult {
         let mut signals = Signals::new(&FORWARDED)?;
-        let mut follower = Follower::new(&self.remote, environment, self.follow)?;
+        let acceptance = SharedAcceptance::default();
+        let mut follower =
+            Follower::new(&self.remote, environment, self.follow, acceptance.clone())?;
         let mut selection = Selection::default();
         self.prefixes.iter().for_each(|prefix| selection.add_below(prefix));
         follower.select(selection);
@@ -112,14 +115,23 @@ impl Env {
             return Err(replace_with(&self.program, &variables.values));
         }
         follower.finish_start();
-        self.supervise(follower, variables, signals).await
+        let (code, has_failed_early) =
+            self.supervise(&mut follower, &acceptance, variables, signals).await?;
+        if has_failed_early {
+            follower.report_failed_start(RefusalReason::Program).await;
+        }
+        if code == 0 { Ok(()) } else { Err(Failure::Printed { code }) }
     }
 
     /// Waits until there is a variable.
     async fn first_variables(&self, follower: &mut Follower) -> Result<Variables, Failure> {
         loop {
             let snapshot = follower.next().await?;
-            let variables = self.variables(&snapshot)?;
+            let variables = self.variables(&snapshot);
+            if variables.is_err() {
+                follower.report_failed_start(RefusalReason::Invalid).await;
+            }
+            let variables = variables?;
             if !variables.values.is_empty() {
                 self.note_missing_secrets(&snapshot);
                 return Ok(variables);
@@ -155,15 +167,19 @@ impl Env {
         variables.print_for_shell()
     }
 
+    /// Returns the exit code of the program, and whether it has failed soon after its last start.
     async fn supervise(
         &self,
-        follower: Follower,
+        follower: &mut Follower,
+        acceptance: &SharedAcceptance,
         mut variables: Variables,
         mut signals: Signals,
-    ) -> CommandResult {
-        let mut snapshots = pin!(follower.into_stream());
+    ) -> Result<(u8, bool), Failure> {
+        let mut snapshots = pin!(follower.snapshots());
         let mut children = Children::new()?;
         let mut program = Program::start(&self.program, &variables, self.end)?;
+        let mut refusal = None;
+        acceptance.finish(refusal);
         loop {
             tokio::select! {
                 // A request to stop must be known before the next start.
@@ -171,44 +187,49 @@ impl Env {
                 signal = signals.next() => program.forward(signal),
                 code = program.wait(&mut children) => {
                     if !program.is_restarting() {
-                        return if code == 0 { Ok(()) } else { Err(Failure::Printed { code }) };
+                        return Ok((code, code != 0 && program.has_ended_early()));
                     }
                     program = Program::start(&self.program, &variables, self.end)?;
                 }
                 Some(snapshot) = snapshots.next(), if !program.is_stopping() => {
-                    let snapshot = snapshot?;
-                    if self.update(&mut variables, &snapshot) {
-                        match self.signal {
-                            Some(signal) => program.notify(signal),
-                            None => program.restart(),
-                        }
+                    let update = self.update(&mut variables, &*snapshot?);
+                    if refusal.is_some() && update.is_ok() {
+                        output::notice("the variables are valid again");
+                    }
+                    refusal = update.is_err().then_some(RefusalReason::Invalid);
+                    match (update, self.signal) {
+                        (Ok(false), _) => {}
+                        (Ok(true), Some(signal)) => program.notify(signal),
+                        (Ok(true), None) => program.restart(),
+                        (Err(reason), _) => output::notice(reason),
                     }
                 }
+            }
+            if !program.is_restarting() {
+                acceptance.finish(refusal);
             }
         }
     }
 
-    /// Replaces the variables if they have changed. Keeps the last ones if there are none or they are invalid.
-    fn update(&self, variables: &mut Variables, snapshot: &Snapshot) -> bool {
+    /// Replaces the variables, and returns whether they have changed. Keeps the last ones if there are none or they are
+    /// invalid.
+    fn update(&self, variables: &mut Variables, snapshot: &Snapshot) -> Result<bool, String> {
         let changed = match self.variables(snapshot) {
-            Ok(changed) if changed == *variables => return false,
+            Ok(changed) if changed == *variables => return Ok(false),
             Ok(changed) if changed.values.is_empty() => {
-                output::notice("all variables are gone; the program keeps the last ones");
-                return false;
+                return Err("all variables are gone; the program keeps the last ones".to_owned());
             }
             Ok(changed)
                 if self.signal.is_none() && Program::is_too_large(&self.program, &changed) =>
             {
-                output::notice(format_args!(
+                return Err(format!(
                     "the variables are too large for this system, and {} is the largest; the program keeps the last ones",
                     changed.largest()
                 ));
-                return false;
             }
             Ok(changed) => changed,
             Err(collision) => {
-                output::notice(format_args!("{collision}; the program keeps the last variables"));
-                return false;
+                return Err(format!("{collision}; the program keeps the last variables"));
             }
         };
         changed.omitted.iter().for_each(output::notice);
@@ -220,7 +241,7 @@ impl Env {
             let program = self.program[0].display();
             output::notice(format_args!("the variables have changed; {action} {program}"));
         }
-        is_changed
+        Ok(is_changed)
     }
 }
 

@@ -3,6 +3,7 @@
 //! The node may be away at the start or later, for any time, and may come back at another address. The library's subscriber
 //! deals with that, and [`subscription`] reports it, also for `kvs watch`.
 
+mod acceptance;
 mod notices;
 mod scopes;
 mod snapshot;
@@ -14,10 +15,12 @@ use std::time::Duration;
 use clap::Args;
 use futures_util::{Stream, future::OptionFuture, stream};
 pub(crate) use kvs_client::Selection;
-use kvs_client::{ClientError, FollowEvent, Subscriber, SubscriberEvent, WatchUpdate};
+use kvs_client::full::{Instance, RefusalReason};
+use kvs_client::{Acceptance, ClientError, FollowEvent, Subscriber, SubscriberEvent, WatchUpdate};
 use kvs_system::config::Environment;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
+pub(crate) use self::acceptance::SharedAcceptance;
 use self::notices::Notices;
 pub(crate) use self::snapshot::{Entry, Snapshot};
 pub(crate) use self::subscription::{Purpose, Subscription};
@@ -48,6 +51,7 @@ pub(crate) struct Follower {
     subscription: Subscription,
     options: FollowOptions,
     subscriber: Subscriber,
+    acceptance: SharedAcceptance,
     notices: Notices,
     /// Whether keys may be missing for scopes that are not known yet.
     needs_scopes: bool,
@@ -64,16 +68,18 @@ impl Follower {
         remote: &Remote,
         environment: &Environment,
         options: FollowOptions,
+        acceptance: SharedAcceptance,
     ) -> Result<Self, Failure> {
         let purpose = if options.once { Purpose::ValuesOnce } else { Purpose::Values };
         let mut subscriber =
-            if options.once { Subscriber::without_changes() } else { Subscriber::default() };
+            if options.once { Subscriber::without_changes() } else { Subscriber::answering() };
         // A node without a proof must cause a warning, and not a failed start.
         subscriber.limit_proof_wait(options.timeout.map(|timeout| Duration::from(timeout) / 2));
         Ok(Self {
             subscription: Subscription::new(remote, environment, purpose)?,
             options,
             subscriber,
+            acceptance,
             notices: Notices::default(),
             needs_scopes: false,
             last: Arc::default(),
@@ -125,9 +131,18 @@ impl Follower {
         }
     }
 
+    /// Tells the node that the command ends because of the values, since no roll call will find it.
+    pub(crate) async fn report_failed_start(&self, reason: RefusalReason) {
+        let stream = &self.subscription.follow;
+        let instance = self.subscriber.instance(stream, Acceptance::Pending);
+        if let Some(node) = stream.client().filter(|_| !self.options.once) {
+            node.report_failed_start(Instance { reason: Some(reason), ..instance }).await;
+        }
+    }
+
     /// The results of [`Self::next`]. A wait for the next item can be dropped and loses nothing.
-    pub(crate) fn into_stream(self) -> impl Stream<Item = Result<Arc<Snapshot>, Failure>> {
-        stream::unfold(self, async |mut follower| Some((follower.next().await, follower)))
+    pub(crate) fn snapshots(&mut self) -> impl Stream<Item = Result<Arc<Snapshot>, Failure>> {
+        stream::unfold(self, async |follower| Some((follower.next().await, follower)))
     }
 
     async fn advance(&mut self) -> Result<Arc<Snapshot>, Failure> {
@@ -136,6 +151,7 @@ impl Follower {
             let snapshot = self.snapshot();
             if !snapshot.is_same(&self.last) {
                 self.last = snapshot.into();
+                self.acceptance.begin();
                 return Ok(self.last.clone());
             }
         }
@@ -184,7 +200,18 @@ impl Follower {
             if !self.needs_scopes {
                 self.notices.report(&self.subscriber, &self.subscription);
             }
+            self.answer_roll_calls(due.is_some() || is_first);
         }
+    }
+
+    fn answer_roll_calls(&mut self, has_change: bool) {
+        let acceptance = match self.acceptance.get() {
+            _ if self.subscriber.is_emptied() => Acceptance::Refused(RefusalReason::Invalid, None),
+            _ if has_change => Acceptance::Pending,
+            acceptance => acceptance,
+        };
+        let stream = &mut self.subscription.follow;
+        self.subscriber.answer_roll_calls(stream, |instance| vec![instance(acceptance.clone())]);
     }
 
     /// Returns whether the values may have changed.

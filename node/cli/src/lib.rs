@@ -43,6 +43,8 @@ pub mod watch;
 pub mod deploy;
 pub mod export;
 pub mod import;
+#[doc(hidden)]
+pub mod instances;
 
 pub mod env;
 mod follow;

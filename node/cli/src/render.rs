@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
+use kvs_client::full::RefusalReason;
 use kvs_system::config::Environment;
 use kvs_system::text;
 use rustix::process::Signal;
@@ -21,7 +22,7 @@ use tokio::sync::watch;
 use self::delivery::{Delivery, DeliveryOptions};
 use self::output::resolve;
 use self::template::{RenderError, Template, first_secret};
-use crate::follow::{FollowOptions, Follower, Selection, Snapshot};
+use crate::follow::{FollowOptions, Follower, Selection, SharedAcceptance, Snapshot};
 use crate::process::{Signals, ended_by, is_ignored};
 use crate::remote::Remote;
 use crate::{CommandResult, Failure};
@@ -78,9 +79,11 @@ impl Render {
             Delivery::new(&self.delivery, files.clone(), self.follow.once, self.remote.json)?;
         // The keys are followed while a command runs.
         let (sender, texts) = watch::channel(Arc::default());
+        let acceptance = SharedAcceptance::default();
+        let follower = Follower::new(&self.remote, environment, self.follow, acceptance.clone())?;
         let (result, signal) = tokio::select! {
-            result = self.follow(&templates, &files, &sender, environment) => (result, None),
-            result = delivery.run(texts) => (result, None),
+            result = self.follow(follower, &templates, &files, &sender) => (result, None),
+            result = delivery.run(texts, &acceptance) => (result, None),
             signal = signals.next() => {
                 let is_failure = self.follow.once || matches!(signal, Signal::HUP | Signal::QUIT);
                 (if is_failure { Err(ended_by(signal)) } else { Ok(()) }, Some(signal))
@@ -93,12 +96,11 @@ impl Render {
     /// Sends the texts whenever their keys change. Returns only if the start fails.
     async fn follow(
         &self,
+        mut follower: Follower,
         templates: &[Template],
         files: &[Option<PathBuf>],
         sender: &watch::Sender<Arc<Texts>>,
-        environment: &Environment,
     ) -> CommandResult {
-        let mut follower = Follower::new(&self.remote, environment, self.follow)?;
         let (mut snapshot, mut is_first) = (Arc::<Snapshot>::default(), true);
         loop {
             let may_expose = files
@@ -110,7 +112,10 @@ impl Render {
                 let failures = texts.iter().filter_map(|text| text.as_ref().err());
                 match failures.reduce(more_lasting).filter(|_| is_first) {
                     Some(RenderError::Missing(missing)) => follower.wait_for(missing.clone())?,
-                    Some(error) => return Err(Failure::new(error.to_string())),
+                    Some(error) => {
+                        follower.report_failed_start(RefusalReason::Template).await;
+                        return Err(Failure::new(error.to_string()));
+                    }
                     None => {
                         sender.send_replace(Arc::new(texts));
                         if self.follow.once {

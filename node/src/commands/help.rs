@@ -12,7 +12,7 @@ const GROUPS: [(&str, &[&str]); 9] = [
             "watch", "ui",
         ],
     ),
-    ("Deploy configuration", &["plan", "apply", "deployment"]),
+    ("Deploy configuration", &["plan", "apply", "deployment", "instances"]),
     (
         "Prevent and undo mistakes",
         &["schema", "history", "diff", "restore", "rollback", "retention", "conflicts", "erase"],

@@ -3,6 +3,7 @@
 mod checks;
 mod commits;
 mod delivery;
+mod instances;
 mod intents;
 mod layers;
 mod modes;

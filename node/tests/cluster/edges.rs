@@ -6,6 +6,7 @@ mod deployments;
 mod disks;
 mod enrolment;
 mod fleet;
+mod instances;
 mod losses;
 mod merges;
 mod partial;

@@ -4,6 +4,7 @@
 //! runs commands as a user does, including `kvs start`, in a site of its own. [`TwoSites`] has the homes of a cluster
 //! with a link.
 
+mod application;
 pub(crate) mod deployment;
 mod disk;
 mod home;
@@ -17,6 +18,7 @@ mod requests;
 mod site;
 mod sites;
 
+pub(crate) use application::Application;
 pub(crate) use disk::{Disk, DiskFault};
 pub(crate) use home::{Home, SMALL_FILES, TestClock};
 pub(crate) use kvs_testing::ledger::{Allowance, KeyState, Ledger, Lost, MAX_SKEW, Ticket, noise};

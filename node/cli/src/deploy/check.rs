@@ -1,23 +1,25 @@
-//! The command of `--check`, which decides whether a stage stays.
+//! What decides whether a stage stays: the command of `--check`, the instances that its manifest names, or both.
 
-use std::collections::BTreeMap;
-use std::io::{self, Read as _, Write as _};
-use std::process::{Command, Stdio};
+use std::cell::RefCell;
 use std::time::Duration;
 
 use clap::Args;
+use futures_util::future::OptionFuture;
 use kvs_client::full::Deployment;
-use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use super::delivery::{Share, WaitOptions};
+use super::instance_check::InstanceCheck;
 use super::interruption::Interruption;
+use super::plan::Plan;
+use super::progress::with_heartbeat;
+use super::script::{DEPLOYMENT, PREFIX, ScriptCheck};
+use super::target::{Stage, Target};
+use super::verdict::{Limits, MIN_AGE};
 use crate::Failure;
-use crate::process::{Children, Script, Tree};
+use crate::process::Script;
 
-const PREFIX: &str = "KVS_PREFIX";
-const DEPLOYMENT: &str = "KVS_DEPLOYMENT";
-/// The time between SIGTERM and SIGKILL. A CI system that cancels a job leaves only seconds for the undo after it.
-const KILL_TIMEOUT: Duration = Duration::from_secs(1);
+/// The default of `--for` for instances.
+const INSTANCES_PERIOD: Duration = Duration::from_mins(1);
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Checks")]
@@ -26,8 +28,8 @@ pub(super) struct CheckOptions {
         Run this in a shell, with KVS_PREFIX set, once a stage is delivered. If it fails, all stages are undone. Implies --wait")]
     check: Option<String>,
 
-    /// Repeat the check of each stage for this time [default: run it once]
-    #[arg(long = "for", value_name = "DURATION", requires = "check")]
+    /// Repeat the check of each stage for this time [default: 1m for `instances`; run --check once]
+    #[arg(long = "for", value_name = "DURATION")]
     period: Option<kvs_config::Duration>,
 
     /// Time between the starts of two runs of the check
@@ -37,6 +39,10 @@ pub(super) struct CheckOptions {
     /// End a run of the check after this time, which counts as a failure
     #[arg(long, value_name = "DURATION", default_value = "1m", requires = "check")]
     check_timeout: kvs_config::Duration,
+
+    /// Skip the check of the stages that have `instances`
+    #[arg(long)]
+    no_instances: bool,
 }
 
 /// An unset variable in a pipeline must not become a check that always passes.
@@ -45,97 +51,111 @@ fn parse_command(text: &str) -> Result<String, &'static str> {
 }
 
 impl CheckOptions {
-    pub(super) fn check(&self) -> Result<Option<Check>, Failure> {
+    pub(super) fn script(&self) -> Result<Option<ScriptCheck>, Failure> {
         let Some(text) = &self.check else { return Ok(None) };
         if self.check_timeout.as_millis() == 0 {
             return Err(Failure::usage("--check-timeout must be longer than 0s"));
         }
-        Ok(Some(Check {
+        Ok(Some(ScriptCheck {
             script: Script::new("--check", text, &[PREFIX, DEPLOYMENT])?,
             period: self.period.unwrap_or_default().into(),
             interval: self.check_interval.into(),
             timeout: self.check_timeout,
         }))
     }
+
+    /// `None` if no stage has a check.
+    pub(super) fn check(
+        &self,
+        script: Option<ScriptCheck>,
+        target: &Target,
+        wait: WaitOptions,
+    ) -> Result<Option<Check>, Failure> {
+        if self.period.is_some() && script.is_none() && !target.has_instances() {
+            return Err(Failure::usage("--for needs --check, or a stage with `instances`"));
+        }
+        let instances = (target.has_instances() && !self.no_instances).then(|| Limits {
+            period: self.period.map_or(INSTANCES_PERIOD, Duration::from),
+            timeout: wait.timeout.into(),
+            nodes: wait.wait.unwrap_or(Share::ALL),
+        });
+        Ok((script.is_some() || instances.is_some()).then_some(Check { script, instances }))
+    }
 }
 
+/// The checks of a rollout. Without a script, some of its stages may have none.
 #[derive(Debug)]
 pub(super) struct Check {
-    script: Script,
-    period: Duration,
-    interval: Duration,
-    timeout: kvs_config::Duration,
+    script: Option<ScriptCheck>,
+    instances: Option<Limits>,
+}
+
+/// Why a check has not passed.
+#[derive(Debug)]
+pub(super) enum Setback {
+    Failed(String),
+    Interrupted(String),
+    /// The instances have neither passed nor failed in time.
+    Undecided(String),
 }
 
 impl Check {
-    /// The longest time that the check of one stage takes.
-    pub(super) fn longest(&self) -> Duration {
-        self.period + Duration::from(self.timeout)
+    pub(super) fn applies_to(&self, stage: &Stage) -> bool {
+        self.script.is_some() || self.of_instances(stage).is_some()
     }
 
-    /// Runs the command at once, in intervals, and at the end of the period. Returns why it has failed.
-    pub(super) async fn repeat(
-        &self,
-        deployment: &Deployment,
-        interruption: &Interruption,
-    ) -> Result<(), String> {
-        let mut children = Children::new().map_err(|error| self.unstarted(&error))?;
-        let end = Instant::now() + self.period;
-        loop {
-            let start = Instant::now();
-            self.run(deployment, &mut children, interruption).await?;
-            if Instant::now() >= end {
-                return Ok(());
-            }
-            interruption.unless(sleep_until(end.min(start + self.interval))).await?;
-        }
+    pub(super) fn of_instances(&self, stage: &Stage) -> Option<Limits> {
+        self.instances.filter(|_| !stage.instances.is_empty())
     }
 
-    /// All processes of the command end with it, also those that it leaves in the background.
-    async fn run(
+    /// The longest time that the check of a stage usually takes.
+    pub(super) fn longest(&self, stage: &Stage) -> Duration {
+        let of_instances = self.of_instances(stage).map(|it| MIN_AGE + it.period + it.timeout);
+        self.script.as_ref().map(ScriptCheck::longest).max(of_instances).unwrap_or_default()
+    }
+
+    /// Runs both checks at the same time. The first setback ends the other one.
+    pub(super) async fn run(
         &self,
         deployment: &Deployment,
-        children: &mut Children,
+        instances: Option<InstanceCheck<'_>>,
         interruption: &Interruption,
-    ) -> Result<(), String> {
-        let variables = [(PREFIX, &deployment.prefix), (DEPLOYMENT, &deployment.id)];
-        let variables = BTreeMap::from(variables.map(|(name, value)| (name.to_owned(), value)));
-        let mut command = self.script.command(&variables);
-        command.stdin(Stdio::null());
-        let forwarded = forward_output(&mut command).map_err(|error| self.unstarted(&error))?;
-        let mut tree = Tree::spawn(&mut command, false).map_err(|error| self.unstarted(&error))?;
-        // It holds the pipe open.
-        drop(command);
-        let ending = async {
-            tokio::select! {
-                biased;
-                code = tree.wait(children) => (code != 0).then(|| format!("failed with exit code {code}")),
-                () = sleep(self.timeout.into()) => Some(format!("was ended after the --check-timeout of {}", self.timeout)),
-            }
+    ) -> Result<(), Setback> {
+        let ((ending, end), state, first) =
+            (Interruption::manual(), RefCell::default(), RefCell::new(None));
+        let note = |setback| {
+            first.borrow_mut().get_or_insert(setback);
+            end();
         };
-        let failure = interruption.unless(ending).await;
-        tree.terminate(KILL_TIMEOUT);
-        tree.wait_for_all(children).await;
-        let _stalled = timeout(KILL_TIMEOUT, forwarded).await;
-        failure?.map_or(Ok(()), |event| Err(self.script.describe(&event)))
-    }
-
-    fn unstarted(&self, error: &io::Error) -> String {
-        self.script.describe(&format!("cannot be started ({error})"))
+        let of_script = OptionFuture::from(self.script.as_ref().map(async |script| {
+            script.repeat(deployment, &ending).await.map_err(Setback::Failed).unwrap_or_else(note);
+        }));
+        let of_instances = OptionFuture::from(instances.map(async |instances| {
+            ending.unless(instances.run(&state)).await.unwrap_or(Ok(())).unwrap_or_else(note);
+        }));
+        let interrupting = async {
+            interruption
+                .unless(std::future::pending())
+                .await
+                .map_err(Setback::Interrupted)
+                .unwrap_or_else(note);
+            std::future::pending::<()>().await;
+        };
+        let describe = || Some(state.borrow().clone()).filter(|state: &String| !state.is_empty());
+        let both = with_heartbeat(&deployment.prefix, "the check", describe, async {
+            tokio::join!(of_script, of_instances)
+        });
+        tokio::select! {
+            // A terminal interrupts the script too, which is then no failure of it.
+            biased;
+            () = interrupting => {}
+            _ = both => {}
+        }
+        first.take().map_or(Ok(()), Err)
     }
 }
 
-/// Passes all output of the command to standard error, since standard output is left to the lines that programs read. If
-/// nobody reads that any more, the output is discarded: SIGPIPE would fail a good check. The receiver reports the end.
-fn forward_output(command: &mut Command) -> io::Result<oneshot::Receiver<()>> {
-    let ((mut reader, writer), (end, ended)) = (io::pipe()?, oneshot::channel());
-    command.stdout(writer.try_clone()?).stderr(writer);
-    std::thread::Builder::new().spawn(move || {
-        let mut bytes = [0; 4096];
-        while let Ok(count @ 1..) = reader.read(&mut bytes) {
-            let _unread = io::stderr().write_all(&bytes[..count]);
-        }
-        end.send(())
-    })?;
-    Ok(ended)
+/// Whether a stage has values whose check has not passed, and this run repeats that.
+pub(super) fn resumes(check: Option<&Check>, plan: &Plan<'_>) -> bool {
+    check.is_some_and(|check| check.applies_to(plan.stage)) && plan.unchecked().is_some()
 }

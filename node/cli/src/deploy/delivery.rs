@@ -10,6 +10,7 @@ use kvs_client::full::{Delivery, WithheldKey};
 use kvs_client::{Client, ClientError, ErrorClass, NodeDelivery};
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::progress::with_heartbeat;
 use crate::Failure;
 use crate::format::counted;
 
@@ -37,7 +38,7 @@ impl WaitOptions {
 }
 
 /// A percentage from 1 to 100.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Share(usize);
 
 impl FromStr for Share {
@@ -53,6 +54,11 @@ impl FromStr for Share {
 
 impl Share {
     pub(super) const ALL: Self = Self(100);
+
+    /// This share of a number, rounded up.
+    pub(super) const fn of(self, all: u64) -> u64 {
+        all.saturating_mul(self.0 as u64).div_ceil(100)
+    }
 
     /// Nodes and edges count apart, or a large fleet would make up for a whole site.
     pub(super) fn is_reached(self, delivery: &Delivery) -> bool {
@@ -97,6 +103,16 @@ impl fmt::Display for Count {
 
 /// Asks until `is_done` holds or the time is over, and returns the last answer. The node may restart meanwhile.
 pub(super) async fn wait(
+    client: &Client,
+    (prefix, id): (&str, &str),
+    timeout: kvs_config::Duration,
+    is_done: impl Fn(&Delivery) -> bool,
+) -> Result<Delivery, Failure> {
+    let asking = ask_until(client, (prefix, id), timeout, is_done);
+    Box::pin(with_heartbeat(prefix, "the wait for the delivery", || None, asking)).await
+}
+
+async fn ask_until(
     client: &Client,
     (prefix, id): (&str, &str),
     timeout: kvs_config::Duration,

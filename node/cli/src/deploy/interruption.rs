@@ -23,6 +23,12 @@ impl Interruption {
         Self(watch::channel(false).1)
     }
 
+    /// For work that its caller ends, with the function that is returned too.
+    pub(super) fn manual() -> (Self, impl Fn()) {
+        let (sender, receiver) = watch::channel(false);
+        (Self(receiver), move || sender.send_modify(|is_interrupted| *is_interrupted = true))
+    }
+
     pub(super) async fn during(work: impl AsyncFnOnce(Self) -> CommandResult) -> CommandResult {
         let mut ending = vec![Signal::INT, Signal::TERM];
         ending.extend((is_ignored(Signal::HUP) == Some(false)).then_some(Signal::HUP));

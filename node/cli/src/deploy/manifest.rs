@@ -224,6 +224,7 @@ mod tests {
         let entry = |prefix: &str, from: &[&str]| StageEntry {
             prefix: prefix.into(),
             name: None,
+            instances: BTreeMap::new(),
             from: from.iter().map(|path| LayerEntry { path: path.into(), alias: None }).collect(),
         };
         assert_eq!(manifest.stages, [entry("a/b", &["base", ""]), entry("a/bc", &[""])]);
@@ -245,6 +246,10 @@ mod tests {
             ("stages: [{name: a, prefix: a},\n  {name: a, prefix: b}]", "another stage"),
             ("stages:\n- {prefix: a, from: [{path: b, sa: c}]}", "sa"),
             ("stages:\n- {prefix: a, from: [{path: b, as: ../c}]}", "../c"),
+            ("stages:\n- {prefix: a, instances: {shop: 100}}", "90%"),
+            ("stages:\n- {prefix: a, instances: {shop: 0%}}", "1%"),
+            ("stages:\n- {prefix: a, instances: [shop]}", "mapping"),
+            ("stages:\n- {prefix: a, instances: {'edge:*': 1%}}", "one user"),
             ("ignore: [a,\n  '[z-a]']", "range"),
             ("modes:\n  a: 600", "cdwr"),
             ("modes:\n  'a/*': cdwr--------", "pattern"),

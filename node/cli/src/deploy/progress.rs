@@ -1,13 +1,19 @@
 //! The lines that report what happens to each stage.
 
 use std::fmt;
+use std::pin::pin;
+use std::time::Duration;
 
 use kvs_client::full::{Deployment, WithheldKey};
 use kvs_system::text::escaped;
 use serde::Serialize;
+use tokio::time::{Instant, timeout};
 
 use super::delivery::{self, Count};
 use crate::{format, output};
+
+/// Some CI systems cancel a job that has been silent for some minutes.
+const HEARTBEAT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Serialize)]
 #[serde(tag = "event", rename_all = "kebab-case")]
@@ -46,6 +52,10 @@ pub(super) enum Event<'a> {
         seconds: u64,
     },
     CheckFailed {
+        id: &'a str,
+        seconds: u64,
+    },
+    CheckInterrupted {
         id: &'a str,
         seconds: u64,
     },
@@ -117,9 +127,52 @@ impl fmt::Display for Event<'_> {
             Self::CheckFailed { seconds, .. } => {
                 write!(f, "check failed after {}", format::duration(*seconds))
             }
+            Self::CheckInterrupted { seconds, .. } => {
+                write!(f, "check interrupted after {}", format::duration(*seconds))
+            }
             Self::Undone { id, by } => write!(f, "{id} undone by {by}"),
             Self::NotUndone { id } => write!(f, "{id} was not undone"),
             Self::NotStarted => f.write_str("not started"),
         }
+    }
+}
+
+/// Shows that long work is alive, with its `state` if it has one. That goes to standard error, which scripts do not read.
+pub(super) async fn with_heartbeat<T>(
+    prefix: &str,
+    subject: &str,
+    state: impl Fn() -> Option<String>,
+    work: impl Future<Output = T>,
+) -> T {
+    let (start, mut work) = (Instant::now(), pin!(work));
+    loop {
+        if let Ok(result) = timeout(HEARTBEAT, &mut work).await {
+            return result;
+        }
+        let (time, state) = (format::duration(start.elapsed().as_secs()), state());
+        let state = state.map(|state| format!("; {state}")).unwrap_or_default();
+        output::notice(format_args!("{prefix}: {subject} has been running for {time}{state}"));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn long_work_is_reported_twice_a_minute() {
+        let work = with_heartbeat(
+            "shop",
+            "the check",
+            || Some("fine".into()),
+            tokio::time::sleep(HEARTBEAT * 5 / 2),
+        );
+        let ((), notices) = output::with_notices(work).await;
+        assert_eq!(notices.len(), 2);
+        assert!(
+            notices[0].starts_with("shop: the check has been running for 30")
+                && notices[0].ends_with("; fine"),
+            "{notices:?}"
+        );
     }
 }

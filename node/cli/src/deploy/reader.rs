@@ -59,7 +59,7 @@ impl<'a> Reader<'a> {
 
     pub(super) fn stage(
         &mut self,
-        StageEntry { name, prefix, from }: &StageEntry,
+        StageEntry { name, prefix, from, instances }: &StageEntry,
     ) -> Result<Stage, Failure> {
         let mut skipped = Vec::new();
         let layers = from
@@ -82,6 +82,7 @@ impl<'a> Reader<'a> {
             name: name.clone(),
             twins: twins.filter_map(|other| other.name.clone()).collect(),
             prefix: prefix.clone(),
+            instances: instances.clone(),
             values,
             skipped,
             schemas: self

@@ -100,7 +100,10 @@ impl Revert<'_> {
 
     async fn wait(&self, deployment: Option<&Deployment>) -> CommandResult {
         match deployment.zip(self.writer.options.wait) {
-            Some((deployment, share)) => self.writer.wait(deployment, share).await,
+            Some((deployment, share)) => {
+                self.writer.report_refusals(&self.writer.wait(deployment, share).await?).await;
+                Ok(())
+            }
             None => Ok(()),
         }
     }

@@ -121,7 +121,7 @@ impl<'a> Review<'a> {
         // An earlier run of the same job has changed the other stages itself.
         let is_pending = |plan: &Plan<'_>| !(plan.is_empty() || resumes && plan.is_written());
         for (at, plan) in plans.iter().enumerate() {
-            note_unchecked(plan, check.is_none());
+            note_unchecked(plan, check.is_none_or(|(check, _)| !check.applies_to(plan.stage)));
             let is_concerned = match self.origin {
                 // A newer commit is recorded only in the stages that it has changed.
                 Origin::Files(_) => plans.iter().any(is_pending),
@@ -218,10 +218,11 @@ impl<'a> Review<'a> {
                 "undoing a failed check deletes the new keys, which requires the scope delete:{prefix}"
             ));
         }
-        let schedule = Schedule::new(plans, self.target.commit.as_deref(), true);
+        let schedule = Schedule::new(plans, self.target.commit.as_deref(), Some(check));
         // Modes can have a delivery of their own.
         let waits = |plan: &Plan<'_>| wait * (1 + u32::from(!plan.modes.is_empty()));
-        let needed: Duration = schedule.checked().map(|plan| waits(plan) + check.longest()).sum();
+        let needed: Duration =
+            schedule.checked().map(|plan| waits(plan) + check.longest(plan.stage)).sum();
         let left =
             Duration::from_millis(self.caller.expires?.saturating_sub(plans.last()?.state.read_at));
         (left < needed).then(|| {

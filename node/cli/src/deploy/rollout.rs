@@ -2,15 +2,16 @@
 
 use futures_util::future::join_all;
 use kvs_client::DeploymentState;
-use kvs_client::full::{Deployment, DeploymentKind, DeploymentRequest, LastStage};
+use kvs_client::full::{Deployment, DeploymentKind, DeploymentRequest};
 use tokio::time::Instant;
 
-use super::check::Check;
+use super::check::{Check, Setback};
 use super::delivery::Share;
 use super::exit;
+use super::instance_check::{InstanceCheck, Values};
 use super::interruption::Interruption;
 use super::plan::Plan;
-use super::progress::Event;
+use super::progress::{Event, with_heartbeat};
 use super::schedule::{Schedule, Step};
 use super::writer::{Writer, may_be_written, new_id};
 use crate::{CommandResult, Failure, output};
@@ -38,8 +39,14 @@ type Written<'a> = Vec<(&'a Plan<'a>, Deployment)>;
 
 impl<'a> Rollout<'a> {
     pub(super) async fn run(self) -> CommandResult {
-        let Schedule { rollout, steps } =
-            Schedule::new(self.plans, self.commit, self.check.is_some());
+        let schedule = Schedule::new(self.plans, self.commit, self.check);
+        for plan in schedule.checked().skip(1) {
+            if let Some(limits) = self.check.and_then(|check| check.of_instances(plan.stage)) {
+                let foreseeing = self.writer.foresee_instances(plan.stage, limits);
+                self.interruption.unless(foreseeing).await.map_err(Failure::new)??;
+            }
+        }
+        let Schedule { rollout, steps } = schedule;
         let (id, mut written) =
             (rollout.map_or_else(|| new_id('r'), str::to_owned), Written::new());
         let mut remaining = steps.into_iter();
@@ -85,27 +92,43 @@ impl<'a> Rollout<'a> {
         rollout: &str,
         written: &mut Written<'a>,
     ) -> Result<(), Stop> {
+        let mut instances = self.count_instances(&step, plan, written).await?;
         let deployment = match step {
-            Step::Write(last_stage) => self.write(plan, (rollout, last_stage), written).await?,
+            Step::Write(last_stage) => {
+                let request = DeploymentRequest {
+                    message: self.message.to_owned(),
+                    commit: self.commit.map(str::to_owned),
+                    rollout: Some(rollout.to_owned()),
+                    checking: self.check_of(plan).is_some(),
+                    last_stage,
+                    instances: instances.as_ref().map(InstanceCheck::needs).unwrap_or_default(),
+                    ..plan.request(new_id('d'), DeploymentKind::Apply)
+                };
+                let deployment = self.write(plan, request, written).await?;
+                instances.iter_mut().for_each(InstanceCheck::note_written);
+                deployment
+            }
             Step::Resume(unchecked) => {
                 self.writer.report(plan.prefix(), &Event::Resumed { id: &unchecked.id });
                 unchecked.clone()
             }
             Step::Adopt(finished) => {
                 written.push((plan, finished.clone()));
-                return self.wait(finished, written).await;
+                return self.wait(finished, written, None).await;
             }
-            Step::Check(current) => return self.check_unchanged(plan, current, written).await,
-            Step::Await(current) => return self.wait(current, written).await,
+            Step::Check(current) => {
+                return self.check_unchanged(plan, current, written, instances).await;
+            }
+            Step::Await(current) => return self.wait(current, written, None).await,
             Step::Skip => return Ok(()),
         };
         written.push((plan, deployment.clone()));
         if self.check.is_none() {
             self.relax(plan).await.map_err(Stop::Leave)?;
         }
-        self.wait(&deployment, written).await?;
-        let Some(check) = self.check else { return Ok(()) };
-        let result = self.run_check(check, &deployment, Some(&deployment.id)).await;
+        self.wait(&deployment, written, instances.as_ref()).await?;
+        let Some(check) = self.check_of(plan) else { return Ok(()) };
+        let result = self.run_check((check, instances), &deployment, Some(&deployment.id)).await;
         // An interrupted check has no result.
         if matches!(result, Err(Stop::Undo(_))) && self.interruption.unless(async {}).await.is_ok()
         {
@@ -119,20 +142,61 @@ impl<'a> Rollout<'a> {
         result
     }
 
+    fn check_of(&self, plan: &Plan<'_>) -> Option<&'a Check> {
+        self.check.filter(|check| check.applies_to(plan.stage))
+    }
+
+    /// Begins the check of the instances, if this step has one.
+    async fn count_instances(
+        &self,
+        step: &Step<'_>,
+        plan: &'a Plan<'a>,
+        written: &Written<'_>,
+    ) -> Result<Option<InstanceCheck<'a>>, Stop> {
+        let limits = self.check.and_then(|check| check.of_instances(plan.stage));
+        let (Some(limits), Step::Write(_) | Step::Resume(_) | Step::Check(_)) = (limits, step)
+        else {
+            return Ok(None);
+        };
+        let (writer, prefix) = (self.writer, plan.prefix());
+        let counting = async {
+            let values = match step {
+                Step::Resume(current) | Step::Check(current) => {
+                    let id = current.origin().unwrap_or(&current.id);
+                    let details = writer
+                        .repeat(async || writer.client.full().deployment(prefix, Some(id)).await);
+                    Values::Written(details.await?.instances, matches!(step, Step::Resume(_)))
+                }
+                _ => Values::New,
+            };
+            InstanceCheck::begin(writer, plan.stage, limits, values).await
+        };
+        let counting = with_heartbeat(prefix, "the count of the instances", || None, counting);
+        match self.interruption.unless(Box::pin(counting)).await {
+            Ok(begun) => begun.map(Some).map_err(Stop::Leave),
+            Err(reason) if self.undoes(written) => Err(Stop::Undo(reason)),
+            Err(reason) => Err(Stop::Leave(Failure::new(format!(
+                "{reason}; the values of {prefix} are unchanged"
+            )))),
+        }
+    }
+
     /// A failure undoes the stages before this one, which has nothing to undo itself.
     async fn check_unchanged(
         &self,
         plan: &Plan<'_>,
         current: &Deployment,
         written: &Written<'_>,
+        instances: Option<InstanceCheck<'_>>,
     ) -> Result<(), Stop> {
         let Some(check) = self.check else { return Ok(()) };
-        self.wait(current, written).await?;
+        self.wait(current, written, instances.as_ref()).await?;
         // Only a node that records origins passes the result on to them.
         let id =
             if plan.state.records_intents() { Some(current.id.as_str()) } else { current.origin() };
-        self.run_check(check, current, id.filter(|_| current.is_unchecked())).await.map_err(
-            |stop| {
+        self.run_check((check, instances), current, id.filter(|_| current.is_unchecked()))
+            .await
+            .map_err(|stop| {
                 let Stop::Undo(reason) = stop else { return stop };
                 let reason = format!(
                     "{reason}\n{} had these values already, and keeps them.",
@@ -143,24 +207,15 @@ impl<'a> Rollout<'a> {
                 } else {
                     Stop::Undo(reason)
                 }
-            },
-        )
+            })
     }
 
     async fn write(
         &self,
         plan: &Plan<'_>,
-        (rollout, last_stage): (&str, Option<LastStage>),
+        request: DeploymentRequest,
         written: &Written<'_>,
     ) -> Result<Deployment, Stop> {
-        let request = DeploymentRequest {
-            message: self.message.to_owned(),
-            commit: self.commit.map(str::to_owned),
-            rollout: Some(rollout.to_owned()),
-            checking: self.check.is_some(),
-            last_stage,
-            ..plan.request(new_id('d'), DeploymentKind::Apply)
-        };
         let failure = match self.writer.write_stage(plan, request, &self.interruption).await {
             Ok(deployment) => return Ok(deployment),
             Err(failure) => failure,
@@ -173,7 +228,13 @@ impl<'a> Rollout<'a> {
         }
     }
 
-    async fn wait(&self, deployment: &Deployment, written: &Written<'_>) -> Result<(), Stop> {
+    /// Also names the instances that refuse, unless a check of the `instances` follows.
+    async fn wait(
+        &self,
+        deployment: &Deployment,
+        written: &Written<'_>,
+        instances: Option<&InstanceCheck<'_>>,
+    ) -> Result<(), Stop> {
         let Some(share) = self.writer.options.wait.or(self.check.map(|_| Share::ALL)) else {
             if self.plans.iter().any(|plan| plan.state.has_edges) {
                 self.writer.report_withheld(deployment).await;
@@ -182,7 +243,12 @@ impl<'a> Rollout<'a> {
         };
         let Deployment { prefix, id, .. } = deployment;
         match self.interruption.unless(self.writer.wait(deployment, share)).await {
-            Ok(Ok(())) => Ok(()),
+            Ok(Ok(_)) if instances.is_some() => Ok(()),
+            Ok(Ok(delivery)) => {
+                // The next step notices an interruption, and the delivery is complete.
+                let _interrupted = self.interruption.unless(Box::pin(self.writer.report_refusals(&delivery))).await;
+                Ok(())
+            }
             Ok(Err(failure)) if self.undoes(written) => Err(Stop::Leave(failure.map_reason(|reason| {
                 let undo = self.writer.command("undo", prefix);
                 format!(
@@ -207,17 +273,14 @@ impl<'a> Rollout<'a> {
     /// `unchecked` is the id of the deployment that gets the result, unless the values have passed a check already.
     async fn run_check(
         &self,
-        check: &Check,
+        (check, instances): (&Check, Option<InstanceCheck<'_>>),
         deployment: &Deployment,
         unchecked: Option<&str>,
     ) -> Result<(), Stop> {
         let (Deployment { prefix, id, .. }, start) = (deployment, Instant::now());
-        let result = check.repeat(deployment, &self.interruption).await;
+        let result = Box::pin(check.run(deployment, instances, &self.interruption)).await;
         let seconds = start.elapsed().as_secs();
-        if let Err(reason) = result {
-            self.writer.report(prefix, &Event::CheckFailed { id, seconds });
-            return Err(Stop::Undo(reason));
-        }
+        result.map_err(|setback| self.stop_after(setback, deployment, seconds))?;
         self.record_pass(deployment, unchecked).await.map_err(|failure| {
             let status = self.writer.command("status", prefix);
             let reason =
@@ -226,6 +289,30 @@ impl<'a> Rollout<'a> {
         })?;
         self.writer.report(prefix, &Event::CheckPassed { id, seconds });
         Ok(())
+    }
+
+    fn stop_after(
+        &self,
+        setback: Setback,
+        Deployment { prefix, id, .. }: &Deployment,
+        seconds: u64,
+    ) -> Stop {
+        let (event, reason) = match setback {
+            Setback::Failed(reason) => (Event::CheckFailed { id, seconds }, reason),
+            Setback::Interrupted(reason) => (Event::CheckInterrupted { id, seconds }, reason),
+            Setback::Undecided(state) => {
+                let (timeout, see) =
+                    (self.writer.options.timeout, self.writer.instances_command(prefix));
+                let reason = format!(
+                    "{prefix}: the instances have not confirmed {id} within the --timeout of {timeout} ({state}); see: {see}\n\
+                     Nothing was undone. Run the command again to continue, or: {}",
+                    self.writer.command("undo", prefix)
+                );
+                return Stop::Leave(Failure::with_code(reason, exit::UNCONFIRMED));
+            }
+        };
+        self.writer.report(prefix, &event);
+        Stop::Undo(reason)
     }
 
     /// If a person has repaired the stage during its check, the next stage must not get the values that needed it.

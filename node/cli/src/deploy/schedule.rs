@@ -3,6 +3,7 @@
 
 use kvs_client::full::{Deployment, DeploymentKind, LastStage};
 
+use super::check::{self, Check};
 use super::plan::Plan;
 
 #[derive(Debug)]
@@ -28,16 +29,18 @@ pub(super) enum Step<'a> {
 }
 
 impl<'a> Schedule<'a> {
-    pub(super) fn new(plans: &'a [Plan<'a>], commit: Option<&str>, has_check: bool) -> Self {
+    pub(super) fn new(plans: &'a [Plan<'a>], commit: Option<&str>, check: Option<&Check>) -> Self {
+        let has_check = check.is_some();
         let rollout = unfinished_rollout(plans, commit).filter(|_| has_check);
         let step = |(at, plan): (usize, &'a Plan<'a>)| {
             let last = plans.iter().skip(at + 1).rfind(|later| has_check && !later.is_empty());
             // The values of a stage may never have passed a check, so it is checked before any later one changes.
-            let guards = last.is_some();
+            let is_checked = check.is_some_and(|check| check.applies_to(plan.stage));
+            let guards = is_checked && last.is_some();
             let write =
                 || Step::Write(last.filter(|_| plan.state.records_intents()).map(last_stage));
             let step = match &plan.state.current {
-                Some(current) if has_check && plan.unchecked().is_some() => Step::Resume(current),
+                Some(current) if check::resumes(check, plan) => Step::Resume(current),
                 Some(current)
                     if plan.is_written()
                         && rollout.is_some()
@@ -46,7 +49,7 @@ impl<'a> Schedule<'a> {
                     Step::Adopt(current)
                 }
                 _ if !plan.is_empty() => write(),
-                Some(current) if guards || has_check && is_doubtful(current) => {
+                Some(current) if guards || is_checked && is_doubtful(current) => {
                     Step::Check(current)
                 }
                 Some(current) => Step::Await(current),

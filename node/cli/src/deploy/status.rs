@@ -28,6 +28,7 @@ pub(super) async fn run(
     } else {
         print(deployment, &found)
     })?;
+    writer.report_refusals(&found).await;
     if let Some(reason) = delivery::overtaking(&found) {
         return Err(Failure::new(reason));
     }

@@ -10,6 +10,7 @@ use kvs_config::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
+use super::verdict::Shares;
 use crate::import::caveat::Caveat;
 use crate::import::folder::SourceFile;
 
@@ -28,6 +29,12 @@ pub(super) struct Target {
     pub(super) skips_secrets: bool,
 }
 
+impl Target {
+    pub(super) fn has_instances(&self) -> bool {
+        self.stages.iter().any(|stage| !stage.instances.is_empty())
+    }
+}
+
 /// A complete prefix. All keys and patterns begin with it.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Stage {
@@ -40,6 +47,8 @@ pub(super) struct Stage {
     pub(super) values: BTreeMap<String, FileValue>,
     pub(super) schemas: BTreeMap<String, Box<RawValue>>,
     pub(super) modes: BTreeMap<String, Mode>,
+    #[serde(default, skip_serializing_if = "Shares::is_empty")]
+    pub(super) instances: Shares,
     /// The files that `--skip-secrets` has left out.
     #[serde(skip)]
     pub(super) skipped: Vec<Arc<SourceFile>>,
@@ -147,7 +156,7 @@ impl From<Mode> for String {
 }
 
 /// Checks a prefix as a person writes it, and returns it without the slashes around it.
-pub(super) fn parse_prefix(text: &str) -> Result<String, String> {
+pub(crate) fn parse_prefix(text: &str) -> Result<String, String> {
     match text.trim_matches('/') {
         "" => Err("a deployment needs a prefix such as shop, and cannot cover all keys".to_owned()),
         prefix if prefix.contains('*') => Err("a prefix cannot be a pattern with *".to_owned()),

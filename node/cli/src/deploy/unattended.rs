@@ -84,6 +84,9 @@ impl Request {
             Ok(target) => target,
             Err(invalid) => return Ok(Outcome::Refused(invalid.to_string())),
         };
+        if target.has_instances() {
+            output::notice("`instances` has no effect here, since only `kvs apply` runs checks");
+        }
         let (remote, origin, message) =
             (&Remote::default(), &Origin::Files(Git::NotInstalled), &self.message);
         let (caller, allowed) = (Caller::read(client).await?, self.allowed());

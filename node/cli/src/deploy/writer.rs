@@ -11,7 +11,7 @@ use super::exit;
 use super::progress::Event;
 use crate::format::shell_word;
 use crate::remote::Remote;
-use crate::{CommandResult, Failure, output};
+use crate::{Failure, output};
 
 /// For how long a request is repeated at most. A node restarts within this time.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -104,7 +104,11 @@ impl Writer<'_> {
     }
 
     /// Waits for a share of the nodes and edges. A failure has the exit code `UNCONFIRMED`, unless it was overtaken.
-    pub(super) async fn wait(&self, deployment: &Deployment, share: Share) -> CommandResult {
+    pub(super) async fn wait(
+        &self,
+        deployment: &Deployment,
+        share: Share,
+    ) -> Result<Delivery, Failure> {
         let Deployment { prefix, id, .. } = deployment;
         let unconfirmed = |reason: String| {
             let status = self.command("status", prefix);
@@ -136,7 +140,7 @@ impl Writer<'_> {
             self.report_withheld(deployment).await;
         }
         if is_reached {
-            return Ok(());
+            return Ok(found);
         }
         Err(unconfirmed(format!(
             "is not confirmed after the --timeout of {}",

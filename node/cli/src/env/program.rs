@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use clap::Args;
 use rustix::process::{Pid, Signal, getpid, getppid};
+use tokio::time::Instant;
 
 use super::variables::Variables;
 use crate::process::{Children, Tree, code_of, ended_by, replace_with};
@@ -15,6 +16,9 @@ use crate::{CommandResult, Failure, output};
 
 /// Bytes for the paths of a program and its interpreter, which count toward the same limit as its variables.
 const ROOM_FOR_PATHS: usize = 4 << 10;
+
+/// A program that fails within this time has failed to start, probably because of its variables.
+const START_TIME: Duration = Duration::from_secs(30);
 
 /// The signals that a terminal sends to end a program.
 const INTERRUPTS: [Signal; 2] = [Signal::INT, Signal::QUIT];
@@ -38,6 +42,9 @@ pub(super) struct Program {
     /// since only one group can read from the terminal and gets Ctrl-C.
     has_group: bool,
     options: EndOptions,
+    started: Instant,
+    /// Whether this process has been asked to end.
+    is_told_to_stop: bool,
     state: State,
     /// The exit code of the program itself, while other processes remain.
     code: Option<u8>,
@@ -78,6 +85,8 @@ impl Program {
             tree,
             has_group,
             options,
+            started: Instant::now(),
+            is_told_to_stop: false,
             state,
             code: None,
             interrupt: None,
@@ -103,6 +112,7 @@ impl Program {
 
     /// Passes on a signal that this process got.
     pub(super) fn forward(&mut self, signal: Signal) {
+        self.is_told_to_stop |= signal == Signal::TERM || INTERRUPTS.contains(&signal);
         match signal {
             Signal::TERM => self.stop(),
             Signal::INT | Signal::QUIT => self.interrupt(signal),
@@ -123,6 +133,11 @@ impl Program {
 
     pub(super) fn is_restarting(&self) -> bool {
         self.state == State::Restarting
+    }
+
+    /// After its end, whether that came by itself and soon after its start.
+    pub(super) fn has_ended_early(&self) -> bool {
+        !self.is_told_to_stop && self.started.elapsed() < START_TIME
     }
 
     pub(super) fn is_stopping(&self) -> bool {

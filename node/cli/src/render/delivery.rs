@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
+use kvs_client::full::RefusalReason;
 use rustix::process::Signal;
 use tokio::sync::watch::Receiver;
 use tokio::time::sleep;
@@ -17,6 +18,7 @@ use super::candidate::{self, Candidate};
 use super::output::resolve;
 use super::runner::{Patience, Runner, fixed_limit};
 use super::{Text, Texts};
+use crate::follow::SharedAcceptance;
 use crate::process::Script;
 use crate::{CommandResult, Failure, exposure, output as out};
 
@@ -91,7 +93,7 @@ enum Reload {
 }
 
 /// Why an attempt has left a change pending. Failures that end the command are returned as errors instead.
-type Setbacks = Vec<String>;
+type Setbacks = Vec<(RefusalReason, String)>;
 
 impl<'a> Delivery<'a> {
     pub(super) fn new(
@@ -127,24 +129,33 @@ impl<'a> Delivery<'a> {
     }
 
     /// Applies the newest texts whenever there are some, and again after a failure.
-    pub(super) async fn run(&mut self, mut texts: Receiver<Arc<Texts>>) -> CommandResult {
+    pub(super) async fn run(
+        &mut self,
+        mut texts: Receiver<Arc<Texts>>,
+        acceptance: &SharedAcceptance,
+    ) -> CommandResult {
         let mut pause: Option<Duration> = None;
         loop {
             tokio::select! {
                 biased;
-                changed = texts.changed() => changed?,
+                changed = texts.changed() => changed.map(|()| acceptance.begin())?,
                 () = sleep(pause.unwrap_or_default()), if pause.is_some() => {}
                 () = self.runner.idle() => {}
             }
             let current = texts.borrow_and_update().clone();
             let setbacks = self.apply(&current, texts.clone()).await?;
             if self.is_once {
-                return setbacks.into_iter().next().map_or(Ok(()), |text| Err(Failure::new(text)));
+                return setbacks
+                    .into_iter()
+                    .next()
+                    .map_or(Ok(()), |(_, text)| Err(Failure::new(text)));
             }
+            let of_template = current.iter().any(Result::is_err).then_some(RefusalReason::Template);
+            acceptance.finish(of_template.or(setbacks.first().map(|(reason, _)| *reason)));
             let has_failed_before = pause.is_some();
             let next = pause.map_or(FIRST_PAUSE, |pause| MAX_PAUSE.min(pause * 2));
             pause = (!setbacks.is_empty()).then_some(next);
-            for setback in &setbacks {
+            for (_, setback) in &setbacks {
                 out::notice(format_args!("{setback}; trying again within {} s", next.as_secs()));
             }
             if has_failed_before && setbacks.is_empty() && current.iter().all(Result::is_ok) {
@@ -183,7 +194,7 @@ impl<'a> Delivery<'a> {
             let _ = later.wait_for(|later| **later != *texts).await;
         };
         if let Err(failure) = self.reload(newer_change).await {
-            setbacks.push(reason(failure)?);
+            setbacks.push((RefusalReason::Reload, reason(failure)?));
         }
         Ok(setbacks)
     }
@@ -208,7 +219,7 @@ impl<'a> Delivery<'a> {
                 (None, Ok(text)) => self.print(index, &text.content)?,
                 (Some(file), Ok(text)) => {
                     if let Err(failure) = self.write(file, &text.content) {
-                        setbacks.push(self.failed_write(failure)?);
+                        setbacks.push((RefusalReason::Target, self.failed_write(failure)?));
                     }
                 }
             }
@@ -239,7 +250,7 @@ impl<'a> Delivery<'a> {
         let written = match candidates.collect::<Result<Vec<_>, _>>() {
             Ok(candidates) => {
                 if let Err(failure) = self.check(check, &candidates).await {
-                    setbacks.push(reason(failure)?);
+                    setbacks.push((RefusalReason::Check, reason(failure)?));
                     return Ok(false);
                 }
                 candidates.into_iter().flatten().try_for_each(|candidate| self.publish(candidate))
@@ -247,7 +258,7 @@ impl<'a> Delivery<'a> {
             Err(failure) => Err(failure),
         };
         if let Err(failure) = written {
-            setbacks.push(self.failed_write(failure)?);
+            setbacks.push((RefusalReason::Target, self.failed_write(failure)?));
         }
         Ok(setbacks.is_empty())
     }

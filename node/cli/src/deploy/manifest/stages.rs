@@ -1,15 +1,21 @@
 //! The stages of a manifest, and those that a command selects.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Component, Path, PathBuf};
 
+use kvs_client::full::ANY_EDGE;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_saphyr::Spanned;
 
 use super::{Invalid, NAME, Text, convert, parse_name};
+use crate::deploy::delivery::Share;
 use crate::deploy::target::{name_below, parse_prefix};
+
+/// That of a roll call.
+const MAX_USERS: usize = 100;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct StageEntry {
@@ -17,6 +23,7 @@ pub(crate) struct StageEntry {
     pub(crate) prefix: String,
     /// Later ones override earlier ones.
     pub(crate) from: Vec<LayerEntry>,
+    pub(crate) instances: BTreeMap<String, Share>,
 }
 
 /// The default is the whole folder.
@@ -34,6 +41,8 @@ pub(super) struct StageFields {
     name: Option<Text>,
     prefix: Text,
     from: Option<Vec<Spanned<LayerForm>>>,
+    #[serde(default, deserialize_with = "super::entries")]
+    instances: Vec<(Text, Text)>,
 }
 
 enum LayerForm {
@@ -52,7 +61,7 @@ struct LayerFields {
 
 impl StageEntry {
     pub(crate) fn whole_folder(prefix: String) -> Self {
-        Self { name: None, prefix, from: vec![LayerEntry::default()] }
+        Self { name: None, prefix, from: vec![LayerEntry::default()], instances: BTreeMap::new() }
     }
 
     fn overlaps(&self, prefix: &str) -> bool {
@@ -67,7 +76,7 @@ impl StageEntry {
 /// `source` is the text of the manifest.
 pub(super) fn entries(stages: Vec<StageFields>, source: &str) -> Result<Vec<StageEntry>, Invalid> {
     let mut entries: Vec<StageEntry> = Vec::new();
-    for StageFields { name, prefix, from } in stages {
+    for StageFields { name, prefix, from, instances } in stages {
         let unique = |name: &str| {
             let is_new = entries.iter().all(|other| other.name.as_deref() != Some(name));
             is_new.then(|| name.to_owned()).ok_or_else(|| "another stage has this name".to_owned())
@@ -87,7 +96,8 @@ pub(super) fn entries(stages: Vec<StageFields>, source: &str) -> Result<Vec<Stag
                 None => Ok(prefix),
             }
         })?;
-        let mut entry = StageEntry { name, ..StageEntry::whole_folder(prefix) };
+        let mut entry =
+            StageEntry { name, instances: shares(&instances)?, ..StageEntry::whole_folder(prefix) };
         if let Some(layers) = from {
             entry.from =
                 layers.into_iter().map(|form| layer(form, source)).collect::<Result<_, _>>()?;
@@ -95,6 +105,18 @@ pub(super) fn entries(stages: Vec<StageFields>, source: &str) -> Result<Vec<Stag
         entries.push(entry);
     }
     Ok(entries)
+}
+
+fn shares(entries: &[(Text, Text)]) -> Result<BTreeMap<String, Share>, Invalid> {
+    let user = |name: &str| match name {
+        _ if entries.len() > MAX_USERS => {
+            Err(format!("a stage can name at most {MAX_USERS} users"))
+        }
+        "" | "*" | ANY_EDGE => Err("name one user, such as shop or edge:till".to_owned()),
+        name => Ok(name.to_owned()),
+    };
+    let share = |text: &str| text.parse().map_err(str::to_owned);
+    entries.iter().map(|(name, text)| Ok((convert(name, user)?, convert(text, share)?))).collect()
 }
 
 /// The stages with these names or prefixes, or else all, in the order of the manifest.

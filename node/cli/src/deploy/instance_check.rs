@@ -1,0 +1,242 @@
+//! The built-in check of a stage with `instances`. It holds the roll calls, and `verdict` decides.
+
+use std::cell::RefCell;
+use std::time::Duration;
+
+use kvs_client::full::{Delivery, InstanceNeed, RollCall, RollCallRequest};
+use kvs_system::text::escaped;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::check::Setback;
+use super::exit;
+use super::target::Stage;
+use super::verdict::{self, Judge, Limits, MIN_AGE, Needs, Verdict};
+use super::writer::Writer;
+use crate::format::{counted, shell_word};
+use crate::instances::roll_call::{self, PATIENCE, Unheld, lacking_nodes, objections, objects};
+use crate::{CommandResult, Failure, output};
+
+/// Between the roll calls before a write.
+const SURVEY_PAUSE: Duration = Duration::from_secs(2);
+/// How long a command without a check waits for instances that are busy or silent.
+const BRIEF_PATIENCE: Duration = Duration::from_secs(3);
+const BRIEF_PAUSE: Duration = Duration::from_millis(300);
+
+#[derive(Debug)]
+pub(super) struct InstanceCheck<'a> {
+    writer: Writer<'a>,
+    prefix: &'a str,
+    judge: Judge,
+    /// All times of the judge count from here.
+    origin: Instant,
+}
+
+/// Whether the values of a stage are about to be written.
+pub(super) enum Values {
+    New,
+    /// They are in use, so only the refusals from before their write are excused. With `true`, this continues their check,
+    /// and keeps its counts too.
+    Written(Needs, bool),
+}
+
+impl<'a> InstanceCheck<'a> {
+    /// Finds what the check needs. Before a write, this waits until the instances are old enough to vouch for it.
+    pub(super) async fn begin(
+        writer: Writer<'a>,
+        stage: &'a Stage,
+        limits: Limits,
+        values: Values,
+    ) -> Result<Self, Failure> {
+        let (prefix, origin, mut young_since) = (stage.prefix.as_str(), Instant::now(), None);
+        loop {
+            let start = Instant::now();
+            let found = writer
+                .survey(
+                    stage,
+                    limits,
+                    origin + limits.timeout + MIN_AGE * u32::from(young_since.is_some()),
+                )
+                .await?;
+            let mut needs = writer.needs(stage, &found)?;
+            if let Values::Written(stored, keeps_counts) = &values {
+                for (user, need) in &mut needs {
+                    let count = stored
+                        .get(user)
+                        .filter(|_| *keeps_counts)
+                        .map_or(need.count, |it| it.count);
+                    *need = InstanceNeed { count, ..stored.get(user).cloned().unwrap_or_default() };
+                }
+            }
+            let judge = Judge::new(limits, needs, &found, origin.elapsed());
+            let is_patient = young_since.is_none_or(|since| start < since + MIN_AGE);
+            if !(matches!(values, Values::New) && is_patient && judge.awaits_cohort(&found)) {
+                for user in verdict::absent(&stage.instances, &found) {
+                    output::notice(format_args!(
+                        "{prefix}: no instance of {} runs yet, so the check waits for one; \
+                         --no-instances skips it if the applications start later",
+                        escaped(user)
+                    ));
+                }
+                return Ok(Self { writer, prefix, judge, origin });
+            }
+            young_since.get_or_insert_with(|| {
+                let seconds = MIN_AGE.as_secs();
+                output::notice(format_args!(
+                    "{prefix}: waiting until enough instances have run for {seconds} seconds"
+                ));
+                Instant::now()
+            });
+            sleep(SURVEY_PAUSE).await;
+        }
+    }
+
+    pub(super) fn needs(&self) -> Needs {
+        self.judge.needs()
+    }
+
+    pub(super) fn note_written(&mut self) {
+        self.judge.note_written(self.origin.elapsed());
+    }
+
+    /// Holds roll calls until there is a verdict. `state` gets the result of each.
+    pub(super) async fn run(mut self, state: &RefCell<String>) -> Result<(), Setback> {
+        loop {
+            let (start, judge) = (self.origin.elapsed(), &self.judge);
+            let has_objections = |found: &RollCall| !judge.objections(found, start).is_empty();
+            let request = judge.request(start);
+            let found = roll_call::hold(
+                self.writer.client,
+                self.prefix,
+                &request,
+                PATIENCE,
+                has_objections,
+            )
+            .await;
+            let failure = found.as_ref().err().map(ToString::to_string);
+            match self.judge.observe(&found.unwrap_or_default(), [start, self.origin.elapsed()]) {
+                Verdict::Passed => return Ok(()),
+                Verdict::Failed(reason) => return Err(Setback::Failed(reason)),
+                Verdict::Undecided(text) => {
+                    return Err(Setback::Undecided(failure.unwrap_or(text)));
+                }
+                Verdict::Open(next, text) => {
+                    state.replace(failure.unwrap_or(text));
+                    sleep_until(self.origin + next).await;
+                }
+            }
+        }
+    }
+}
+
+impl Writer<'_> {
+    /// Refuses a later stage whose check could never pass, before an earlier one is written.
+    pub(super) async fn foresee_instances(&self, stage: &Stage, limits: Limits) -> CommandResult {
+        let request = RollCallRequest::default();
+        match roll_call::hold(self.client, &stage.prefix, &request, PATIENCE, |_| false).await {
+            Ok(found) if limits.is_conclusive(&found) => self.needs(stage, &found).map(drop),
+            Ok(_) | Err(Unheld::Failed(_)) => Ok(()),
+            Err(lasting) => Err(cannot_check(&stage.prefix, &lasting)),
+        }
+    }
+
+    /// Names the instances that refuse the current deployment, for a command that has no built-in check. Scripts read neither
+    /// that nor its failure, so both go to standard error.
+    pub(super) async fn report_refusals(&self, delivery: &Delivery) {
+        let Some(current) = delivery.deployment.as_ref().filter(|it| it.current) else { return };
+        let (prefix, id, began) = (&current.prefix, &current.id, Instant::now());
+        let (request, mut found) = (RollCallRequest::default(), RollCall::default());
+        let busy = |found: &RollCall| found.users.values().map(|user| user.busy).sum::<u64>();
+        while let Some(left) = BRIEF_PATIENCE.checked_sub(began.elapsed()) {
+            match roll_call::hold(self.client, prefix, &request, left.max(BRIEF_PAUSE * 3), |_| {
+                false
+            })
+            .await
+            {
+                Ok(later) => found = later,
+                Err(Unheld::OldNode | Unheld::Denied(_)) => return,
+                Err(failure) => {
+                    return output::notice(format_args!(
+                        "cannot ask the instances of {prefix}: {failure}"
+                    ));
+                }
+            }
+            if busy(&found) == 0 {
+                break;
+            }
+            sleep(BRIEF_PAUSE).await;
+        }
+        let age =
+            Duration::from_millis(delivery.now.saturating_sub(current.timestamp)) + began.elapsed();
+        let all = found
+            .users
+            .iter()
+            .flat_map(|(user, all)| all.instances.iter().map(move |it| (user, it)));
+        let mut lines = objections(all.filter(|(_, instance)| objects(instance, age)));
+        lines.extend(
+            (busy(&found) > 0).then(|| {
+                format!("still busy with the values: {}", counted(busy(&found), "instance"))
+            }),
+        );
+        lines.iter().for_each(|line| output::notice(format_args!("{prefix}: {line}")));
+        if !lines.is_empty() {
+            output::notice(format_args!(
+                "not all instances run {id}; see: {}",
+                self.instances_command(prefix)
+            ));
+        }
+    }
+
+    pub(super) fn instances_command(&self, prefix: &str) -> String {
+        format!("kvs instances {}{}", shell_word(prefix), self.remote.to_options())
+    }
+
+    /// Repeats a roll call until enough nodes respond.
+    async fn survey(
+        &self,
+        stage: &Stage,
+        limits: Limits,
+        deadline: Instant,
+    ) -> Result<RollCall, Failure> {
+        let (prefix, request, mut has_warned) =
+            (&stage.prefix, verdict::first_request(&stage.instances), false);
+        loop {
+            let obstacle =
+                match roll_call::hold(self.client, prefix, &request, PATIENCE, |_| false).await {
+                    Ok(found) if limits.is_conclusive(&found) => return Ok(found),
+                    Ok(found) => lacking_nodes(&found).unwrap_or_default(),
+                    Err(Unheld::Failed(failure)) => failure.to_string(),
+                    Err(lasting) => return Err(cannot_check(prefix, &lasting)),
+                };
+            if deadline <= Instant::now() {
+                let reason = format!(
+                    "{prefix}: its instances could not be counted within the --timeout of {}: {obstacle}\nIts values are \
+                     unchanged. Run the command again, with --wait=PERCENT for the share of nodes that is online if some are not.",
+                    self.options.timeout
+                );
+                return Err(Failure::with_code(reason, exit::UNCONFIRMED));
+            }
+            if !std::mem::replace(&mut has_warned, true) {
+                output::notice(format_args!(
+                    "{prefix}: cannot count its instances yet: {obstacle}"
+                ));
+            }
+            sleep(SURVEY_PAUSE).await;
+        }
+    }
+
+    fn needs(&self, stage: &Stage, found: &RollCall) -> Result<Needs, Failure> {
+        verdict::needs(&stage.instances, found).map_err(|reason| {
+            let see = self.instances_command(&stage.prefix);
+            cannot_check(
+                &stage.prefix,
+                &format_args!("{reason}. Upgrade those, or lower the share; see: {see}"),
+            )
+        })
+    }
+}
+
+fn cannot_check(prefix: &str, reason: &dyn std::fmt::Display) -> Failure {
+    Failure::new(format!(
+        "{prefix}: {reason}\nIts values are unchanged. --no-instances deploys them without this check."
+    ))
+}
