@@ -7,6 +7,7 @@ mod copies;
 mod deployment;
 mod entries;
 mod files;
+mod instances;
 mod pods;
 mod tls;
 mod values;
@@ -32,7 +33,9 @@ use serde_json::{Value, json};
 use thiserror::Error;
 
 use self::connections::{Connections, Source};
+use self::copies::Current;
 use self::files::Applier;
+use self::values::Keys;
 use crate::api_error::{describe, error_chain, is_permanent, is_reportable, is_too_large};
 use crate::context::{self, Context};
 use crate::lease_guard::LeaseExpired;
@@ -162,7 +165,20 @@ impl ConfigMapReconciler<'_> {
         if self.map.spec.source != ConfigSource::Cluster {
             return self.update_keys(&source, live).await;
         }
-        let (mut keys, current) = source.current(self.map).await?;
+        let (keys, current) = source.current(self.map).await?;
+        let copied = self.copy(source, keys, &current, live).await;
+        current.acceptance.send_replace(instances::acceptance(copied.as_ref().err()));
+        copied
+    }
+
+    /// Makes the object equal to the keys.
+    async fn copy(
+        &self,
+        source: Source,
+        mut keys: Keys,
+        current: &Current,
+        live: Option<Value>,
+    ) -> Result<Synced, SyncError> {
         let mut deleted = None;
         if let Some(live) = &live {
             keys.add_awaited(&source.client(), self.map, live).await?;

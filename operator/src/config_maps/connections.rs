@@ -8,7 +8,10 @@ use std::time::Duration;
 use futures_util::{Stream, stream};
 use kube::ResourceExt as _;
 use kube::runtime::reflector::{ObjectRef, Store};
-use kvs_client::{Client, ClientError, Follow, FollowEvent, Subscriber, SubscriberEvent};
+use kvs_client::full::Instance;
+use kvs_client::{
+    Acceptance, Client, ClientError, Follow, FollowEvent, Subscriber, SubscriberEvent,
+};
 use kvs_operator_core::config_map::{self, Timestamps, USER};
 use kvs_operator_core::crd::{KvsConfigMap, Site};
 use kvs_operator_core::ready::ReadyCondition;
@@ -20,11 +23,11 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-use super::SyncError;
 use super::copies::{Copies, Current};
 use super::pods::{self, Pods};
 use super::values::Keys;
-use crate::context::Context;
+use super::{SyncError, instances};
+use crate::context::{self, Context};
 use crate::nodes::{AUTH_DISABLED, ApiError, NodeApi};
 use crate::observe::ClusterHandle;
 use crate::run::MaybeReadable;
@@ -317,11 +320,18 @@ trait Events: Send {
         &mut self,
         subscriber: &mut Subscriber,
     ) -> impl Future<Output = SubscriberEvent> + Send;
+
+    /// The stream, on which roll calls arrive.
+    fn stream(&mut self) -> Option<&mut Follow>;
 }
 
 impl Events for Follow {
     async fn next_for(&mut self, subscriber: &mut Subscriber) -> SubscriberEvent {
         subscriber.next(self).await
+    }
+
+    fn stream(&mut self) -> Option<&mut Follow> {
+        Some(self)
     }
 }
 
@@ -357,6 +367,9 @@ impl Follower {
                     due.extend(concerned);
                     if state(&subscriber) != before {
                         due.extend(self.select(|_map| true));
+                    }
+                    if let Some(stream) = events.stream() {
+                        subscriber.answer_roll_calls(stream, |instance| self.instances(&due, instance));
                     }
                 }
                 () = sleep_until(next), if !due.is_empty() => {
@@ -410,6 +423,26 @@ impl Follower {
             _ => {}
         }
         Some(Vec::new())
+    }
+
+    /// Each `KvsConfigMap` that copies keys into an object. Those that are `due` have yet to get a change.
+    fn instances(
+        &self,
+        due: &HashSet<Trigger>,
+        own: &dyn Fn(Acceptance) -> Instance,
+    ) -> Vec<Instance> {
+        let maps = maps_of(&self.maps, &self.cluster);
+        let describe = |readable: &Arc<MaybeReadable<KvsConfigMap>>| {
+            let (map, is_due) =
+                (readable.0.as_ref().ok()?, due.contains(&ObjectRef::from_obj(&**readable)));
+            let acceptance = if is_due {
+                Some(Acceptance::Pending)
+            } else {
+                self.copies.acceptance(&map.name_any())
+            };
+            instances::describe(map, acceptance, own, context::now())
+        };
+        maps.iter().filter_map(describe).collect()
     }
 
     fn select(&self, is_it: impl Fn(&KvsConfigMap) -> bool) -> impl Iterator<Item = Trigger> {
@@ -496,6 +529,10 @@ pub(super) mod tests {
     impl Events for UnboundedReceiver<SubscriberEvent> {
         async fn next_for(&mut self, _subscriber: &mut Subscriber) -> SubscriberEvent {
             self.recv().await.unwrap()
+        }
+
+        fn stream(&mut self) -> Option<&mut Follow> {
+            None
         }
     }
 

@@ -5,14 +5,13 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use kube::ResourceExt as _;
-use kvs_client::{Client, Selection, Stored, Subscriber};
+use kvs_client::{Acceptance, Client, Selection, Stored, Subscriber};
 use kvs_operator_core::crd::KvsConfigMap;
 use tokio::sync::{Mutex, Notify, watch};
 
 use super::SyncError;
 use super::values::{self, Keys};
 
-#[derive(Default)]
 pub(super) struct Copies {
     /// The present connection holds it.
     pub(super) subscriber: Mutex<Subscriber>,
@@ -38,9 +37,24 @@ pub(super) struct Current {
     pub(super) is_whole: bool,
     /// Whether the cluster is an edge that is not in sync with its hub.
     pub(super) is_stale: bool,
+    /// Whether the object has got these values.
+    pub(super) acceptance: watch::Sender<Acceptance>,
+}
+
+impl Default for Copies {
+    fn default() -> Self {
+        let subscriber = Mutex::new(Subscriber::answering());
+        Self { subscriber, reselected: Notify::new(), entries: watch::Sender::default() }
+    }
 }
 
 impl Copies {
+    /// What has become of the last values of a `KvsConfigMap`; `None` if it is not followed.
+    pub(super) fn acceptance(&self, name: &str) -> Option<Acceptance> {
+        let current = self.entries.borrow().get(name)?.current.clone();
+        Some(current.map_or(Acceptance::Pending, |current| current.acceptance.borrow().clone()))
+    }
+
     /// The keys of all `KvsConfigMap`s.
     pub(super) fn selection(&self) -> Selection {
         let mut all = Selection::default();
@@ -150,6 +164,7 @@ impl Current {
                 .map(str::to_owned),
             is_whole: subscriber.is_whole(),
             is_stale: subscriber.is_stale(),
+            acceptance: watch::Sender::default(),
         }
     }
 }
