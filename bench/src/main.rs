@@ -1,9 +1,9 @@
 //! The benchmark of KVS.
 //!
 //! In reading order: a [`target`] sends requests over one connection, and [`load`] drives many of
-//! them. [`watchers`] wait for changes. [`server`] starts the servers to measure, and [`cluster`]
-//! observes a cluster of nodes. [`edges`] mirror a hub. A [`scenario`] measures them and returns its
-//! [`results`], which the [`report`] presents.
+//! them. [`watchers`] wait for changes, and [`instances`] answer roll calls. [`server`] starts the
+//! servers to measure, and [`cluster`] observes a cluster of nodes. [`edges`] mirror a hub. A
+//! [`scenario`] measures them and returns its [`results`], which the [`report`] presents.
 
 mod bare;
 mod cli;
@@ -11,6 +11,7 @@ mod cluster;
 mod console;
 mod disk;
 mod edges;
+mod instances;
 mod load;
 mod machine;
 mod number;

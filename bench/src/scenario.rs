@@ -31,6 +31,7 @@ mod lists;
 mod majority;
 mod overwrites;
 mod repair;
+mod roll_call;
 mod rollback;
 mod rounds;
 mod schema;
@@ -73,6 +74,8 @@ pub enum Scenario {
     ClusterVisible,
     /// Latency of reading one's own write on another node
     ClusterSessions,
+    /// Time and processor time of a roll call of 10,000 instances on three nodes
+    RollCall,
     /// Bulk writes between two sites of one node, as a share of their link
     SitesBulk,
     /// Durable puts on a file system in memory, where only the processor matters
@@ -121,7 +124,7 @@ pub enum Scenario {
 
 impl Scenario {
     /// Together, these must take about 30 minutes on two cores.
-    pub const OF_THE_PAGE: [Self; 13] = [
+    pub const OF_THE_PAGE: [Self; 14] = [
         Self::Put,
         Self::Get,
         Self::Batch,
@@ -134,10 +137,11 @@ impl Scenario {
         Self::ClusterThroughput,
         Self::ClusterVisible,
         Self::ClusterSessions,
+        Self::RollCall,
         Self::SitesBulk,
     ];
 
-    pub const OF_THE_SMOKE_TEST: [Self; 15] = [
+    pub const OF_THE_SMOKE_TEST: [Self; 16] = [
         Self::Guarded,
         Self::Tls,
         Self::Bare,
@@ -148,6 +152,7 @@ impl Scenario {
         Self::FanOut,
         Self::ClusterMajority,
         Self::ClusterVisible,
+        Self::RollCall,
         Self::SitesBulk,
         Self::Edges,
         Self::Teams,
@@ -170,6 +175,7 @@ impl Scenario {
             Self::ClusterThroughput => throughput::measure(options, products).await,
             Self::ClusterVisible => visible::measure(options, products).await,
             Self::ClusterSessions => sessions::measure(options, products).await,
+            Self::RollCall => roll_call::measure(options, products).await,
             Self::SitesBulk => sites::bulk_writes(options, products).await,
             Self::PutTmpfs => {
                 let options = Options { disk: options.tmpfs.clone(), ..options.clone() };
