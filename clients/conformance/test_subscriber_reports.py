@@ -111,16 +111,15 @@ def test_a_live_copy_logs_a_hidden_secret_without_its_name_and_no_delete(
     assert (client.values(), logged("has disappeared"), logged("swordfish")) == ({"kept": 1}, 1, 0)
 
 
-def test_a_binding_logs_a_delete_only_if_it_has_defaults_and_the_key_had_no_ttl(
+def test_a_binding_logs_a_delete_unless_the_key_had_a_ttl(
     logged: Count, connect: Connect, cluster: Cluster, proxy: Proxy, key: str
 ) -> None:
     cluster.put_together(key, **REQUIRED, debug=True)
     cluster.write("PUT", f"/kv/{key}/ratio", "0.5", "&ttl=1h")
-    clients = connect(proxy), connect(proxy)
-    clients[0].bind(key)
-    clients[1].bind(key, defaults=REQUIRED)
+    client = connect(proxy)
+    client.bind(key)
     for name in "ratio", "debug":
         cluster.delete(f"{key}/{name}")
-        eventually(lambda name=name: any(client.setting(name) for client in clients), False)
+        eventually(lambda name=name: bool(client.setting(name)), False)
     eventually(lambda: logged(f"the key {key}/debug has disappeared from {key}; {CAUSES}"), 1)
     assert logged("has disappeared") == 1

@@ -82,7 +82,7 @@ func newBound[T any](source Source, key string, options followOptions) (b *Bound
 	}
 	b.view, b.conversions.work, b.callbacks.work = b, b.convert, b.report
 	b.converter, err = newConverter[T](b.prefix, options.defaults)
-	b.warnsOfDeletes = b.converter.hasDefaults()
+	b.warnsOfDeletes = true
 	return b, err
 }
 

@@ -69,7 +69,6 @@ export class Bound<T = unknown> {
   private constructor(origin: Origin, key: string, schema: Schema | undefined, options: BindOptions) {
     const view = {
       isBinding: true,
-      warnsOfDeletes: options.defaults !== undefined,
       update: (publication: Publication, wasCurrentAt: number) => this.#update(publication, wasCurrentAt),
       isOutdated: () => this.#outdatedAt !== undefined,
       shown: () => this.#converter.idle,

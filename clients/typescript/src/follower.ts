@@ -39,8 +39,6 @@ export interface View {
    * heeds the caller's signal only during the start.
    */
   isBinding: boolean;
-  /** Whether a default could silently take the place of a deleted key. */
-  warnsOfDeletes?: boolean;
   /** Reacts to a publication. The earlier content was last current at the given time. */
   update(publication: Publication, wasCurrentAt: number): void;
   /** Whether the view has not taken the newest content, for example because that is invalid. */
@@ -87,7 +85,7 @@ export class Follower {
       cache && origin.storage ? new Cache(cache, this.content.prefix, origin.storage, origin.warn) : undefined;
     const notify = () => this.signal.aborted || view.notify();
     this.callbacks = new Callbacks(origin, this.content.prefix, notify, { concurrent });
-    this.#removals = new Removals(this.content.prefix, Boolean(view.warnsOfDeletes));
+    this.#removals = new Removals(this.content.prefix, view.isBinding);
     this.#callerSignal = signal;
   }
 

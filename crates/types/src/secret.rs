@@ -7,3 +7,13 @@ pub const SEGMENT: &str = "secrets";
 pub fn is_marked(key: &str) -> bool {
     key.split('/').any(|segment| segment == SEGMENT)
 }
+
+/// A key for the log of a subscriber. Its segments below `secrets` may be the keys of a map.
+#[doc(hidden)]
+pub fn masked(key: &str) -> String {
+    let segments: Vec<_> = key.split('/').collect();
+    match segments.iter().position(|segment| *segment == SEGMENT) {
+        Some(at) if at + 1 < segments.len() => segments[..=at].join("/") + "/*",
+        _ => key.to_owned(),
+    }
+}

@@ -150,6 +150,7 @@ impl Follower {
             self.wait_for_change().await?;
             let snapshot = self.snapshot();
             if !snapshot.is_same(&self.last) {
+                notices::report_disappeared(snapshot.lost_since(&self.last));
                 self.last = snapshot.into();
                 self.acceptance.begin();
                 return Ok(self.last.clone());
@@ -207,7 +208,7 @@ impl Follower {
     fn answer_roll_calls(&mut self, has_change: bool) {
         let acceptance = match self.acceptance.get() {
             _ if self.subscriber.is_emptied() => Acceptance::Refused(RefusalReason::Invalid, None),
-            _ if has_change => Acceptance::Pending,
+            _ if has_change || self.last.has_unreadable() => Acceptance::Pending,
             acceptance => acceptance,
         };
         let stream = &mut self.subscription.follow;

@@ -41,7 +41,7 @@ class Binding(Copy):
         super().__init__(io, key, cache_file)
         self._schema = Schema(Any if annotation is None else annotation)
         self._defaults = None if defaults is None else _document.of_defaults(defaults)
-        self.content.notes_deletes = defaults is not None
+        self.content.notes_deletes = True
         self.on_change: Callable[[Any], object] | None = None
         self.owner: object = None
         self.valid: Valid | None = None

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use kvs_client::Subscriber;
+use kvs_types::secret;
 
 use super::Subscription;
 use crate::{format, output};
@@ -40,7 +41,7 @@ impl Notices {
         if let (Some(true), Some(key)) = (self.change(Flaw::Newer, newer.is_some()), newer) {
             output::notice(format_args!(
                 "the node lacks writes that another one had, such as of {}; keeping the newer state of each key",
-                format::key(key)
+                format::key(&secret::masked(key))
             ));
         }
         match self.change(Flaw::Stale, subscriber.is_stale()) {
@@ -57,4 +58,15 @@ impl Notices {
         let is_news = if is_present { self.0.insert(flaw) } else { self.0.remove(&flaw) };
         is_news.then_some(is_present)
     }
+}
+
+/// A program or a template may silently use a default in place of these keys.
+pub(super) fn report_disappeared<'a>(mut keys: impl Iterator<Item = &'a String>) {
+    let Some(first) = keys.next().map(|key| secret::masked(key)) else { return };
+    let more = Some(keys.count()).filter(|more| *more > 0).map(|more| format!(" with {more} more"));
+    output::notice(format_args!(
+        "the key {} has disappeared{}; it was deleted, or this user may no longer read it",
+        format::key(&first),
+        more.unwrap_or_default()
+    ));
 }

@@ -37,6 +37,18 @@ impl Snapshot {
         }
     }
 
+    /// Whether it has values that no longer follow their keys.
+    pub(super) fn has_unreadable(&self) -> bool {
+        self.values.keys().any(|key| !self.readable.has(key))
+    }
+
+    /// The keys of an earlier snapshot that are still selected, and have no value any more.
+    pub(super) fn lost_since<'a>(&'a self, earlier: &'a Self) -> impl Iterator<Item = &'a String> {
+        let is_lost =
+            |key: &&String| self.selection.has_key(key) && !self.values.contains_key(*key);
+        earlier.values.keys().filter(is_lost)
+    }
+
     /// Whether the scopes include none of these keys.
     pub(crate) fn hides(&self, keys: &Selection) -> bool {
         !self.readable.has_any(keys)

@@ -53,7 +53,6 @@ pub(super) async fn start<T: DeserializeOwned + Send + Sync + 'static>(
     let needs_thread = matches!(origin, Origin::Nodes(_));
     let conversion = Conversion { key, defaults: defaults.map(Arc::new), needs_thread };
     let mut starting = request.start(Kind::Bound).await?;
-    starting.shared().update(|state| state.has_defaults = conversion.defaults.is_some());
     let (Valid { value, document, .. }, revision) = conversion.first(&mut starting).await?;
     starting.shared().update(|state| state.converted = revision);
     let (shared, current) = (starting.shared().clone(), Current::new((Arc::new(value), 0)));

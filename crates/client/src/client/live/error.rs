@@ -58,15 +58,6 @@ impl InvalidConfig {
     }
 }
 
-/// A key for the log. Its segments below `secrets` may be the keys of a map.
-pub(super) fn without_secret_names(key: &str) -> String {
-    let segments: Vec<_> = key.split('/').collect();
-    match segments.iter().position(|segment| *segment == secret::SEGMENT) {
-        Some(at) if at + 1 < segments.len() => segments[..=at].join("/") + "/*",
-        _ => key.to_owned(),
-    }
-}
-
 impl From<ClientError> for BindError {
     fn from(error: ClientError) -> Self {
         match error.class() {

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kvs_types::causes::with_causes;
+use kvs_types::secret;
 use tokio::sync::watch;
 
 use super::cache::Saved;
-use super::error::{BindError, InvalidConfig, without_secret_names};
+use super::error::{BindError, InvalidConfig};
 use super::instance::Acceptance;
 use super::replica::{Effects, Freshness, Input, Items, Moment, Replica};
 use crate::full::RefusalReason;
@@ -36,7 +37,6 @@ pub(super) struct State {
     pub(super) valid: Option<Snapshot>,
     /// Whether that is the content of the cache file.
     pub(super) is_from_file: bool,
-    pub(super) has_defaults: bool,
     pub(super) invalid: Option<InvalidConfig>,
     /// The last revision that a binding has converted or rejected.
     pub(super) converted: u64,
@@ -78,7 +78,6 @@ impl Shared {
             unreported: BTreeMap::new(),
             valid: None,
             is_from_file: false,
-            has_defaults: false,
             invalid: None,
             converted: 0,
             is_refused: false,
@@ -125,7 +124,7 @@ impl State {
             self.warn(format!(
                 "the store has none of the values that the live copy of {prefix:?} had"
             ));
-        } else if effects.has_loaded || self.has_defaults {
+        } else if effects.has_loaded || self.kind == Kind::Bound {
             self.note_disappeared(&effects.disappeared);
         }
         if effects.has_loaded || !effects.changed.is_empty() {
@@ -183,7 +182,7 @@ impl State {
         let Some((first, others)) = keys.split_first() else { return };
         let more =
             if others.is_empty() { String::new() } else { format!(" with {} more", others.len()) };
-        let (key, prefix) = (without_secret_names(first), self.replica.prefix());
+        let (key, prefix) = (secret::masked(first), self.replica.prefix());
         self.warn(format!(
             "the key {key:?} has disappeared from {prefix:?}{more}; it was deleted, or this user may no longer read it"
         ));

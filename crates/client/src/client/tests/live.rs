@@ -66,11 +66,11 @@ async fn an_empty_copy_is_strict_once_it_has_loaded_and_reloads_from_its_cursor(
     let (server, client) = node("").await;
     let _live = client.live("shop/").await.expect("loaded");
     eventually(async || preferences(&server).await.len() >= 4).await;
-    let strict = "settle=10, handling=strict, store=same, wait=1";
-    let reload = "settle=10, reload=loaded, handling=strict, store=same, wait=1";
+    let strict = "settle=10, handling=strict, store=same, instance, wait=1";
+    let reload = "settle=10, reload=loaded, handling=strict, store=same, instance, wait=1";
     assert_eq!(
         preferences(&server).await[..4],
-        ["settle=10, store=any, wait=1", strict, reload, strict]
+        ["settle=10, store=any, instance, wait=1", strict, reload, strict]
     );
 }
 
