@@ -58,6 +58,11 @@ pub(crate) async fn read(context: &Context, prefix: Prefix, id: String) -> Resul
             if let Some(path) = instance.path.take() {
                 instance.path = may_see(view, &path)?.then_some(path);
             }
+            for read in &mut instance.prefixes {
+                if read.len() > prefix.as_str().len() && !may_see(view, read)? {
+                    prefix.as_str().clone_into(read);
+                }
+            }
         }
         let deployment = call.deployment.clone();
         let deployment = if view.may_read_metadata(&prefix)? { deployment } else { None };

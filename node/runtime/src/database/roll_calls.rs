@@ -29,6 +29,7 @@ use self::tally::{LISTED, concerns};
 pub(crate) const LIFETIME: Duration = Duration::from_mins(1);
 /// For how long a node asks its clients, also new ones.
 const ASKING_TIME: Duration = Duration::from_secs(10);
+/// Within [`ASKING_TIME`]. A limit for the whole lifetime would stop a user who checks six stages at once.
 const CALLS_PER_USER: u32 = 32;
 /// This outlasts the longest pause that Kubernetes makes before it restarts a container.
 const FAILED_START_LIFETIME: Duration = Duration::from_mins(10);
@@ -118,6 +119,14 @@ impl RollCalls {
         let _may_be_unknown = timeout(ASKING_TIME, arrival).await;
         let mut state = self.lock();
         let Some(counting) = state.calls.get_mut(id) else { return };
+        // Nobody reads the result any more, and each answer would cause another write.
+        if counting
+            .marker
+            .as_ref()
+            .is_some_and(|marker| marker.until + ASKING_TIME < Instant::now())
+        {
+            return;
+        }
         // An edge may be stolen, and must not outvote the others.
         if edge.is_none_or(|edge| counting.edges.insert(edge)) {
             counting.await_answers(&asked, -1);

@@ -149,18 +149,19 @@ async fn a_roll_call_follows_the_deployment_and_counts_each_kind_of_client() {
 }
 
 #[tokio::test]
-async fn an_invalid_path_is_shown_only_to_those_who_may_read_its_key() {
+async fn paths_and_prefixes_are_shown_only_to_those_who_may_read_their_keys() {
     let served = Served::start(false).await;
     let shop = served.node.user("shop", &["read:shop"]).await;
     served.node.as_root("PUT /kv/shop/main/db", "{}").await.expect(201);
     served.node.set("shop/main/db", json!({ "mode": "cdwr--------" })).await;
-    let failed = json!({ "name": "web-1", "prefixes": ["shop"], "state": "failed", "path": "shop/main/db/_port", "error": "hunter2" });
+    let failed = json!({ "name": "web-1", "prefixes": ["shop/main/db"], "state": "failed", "path": "shop/main/db/_port", "error": "hunter2" });
     assert_eq!(served.answer(&shop, None, json!([failed])).await, 204);
     let id = served.start_call(json!({})).await;
     for (token, path) in [(&served.node.root, json!("shop/main/db/_port")), (&shop, Value::Null)] {
         let found = served.result(token, &id).await;
         let listed = &found["users"]["shop"]["instances"][0];
         assert_eq!((&listed["state"], &listed["path"]), (&json!("failed"), &path));
+        assert_eq!(found.to_string().contains("/db"), !path.is_null(), "{found}");
         assert!(!found.to_string().contains("hunter2"));
     }
     served.stop().await;

@@ -13,6 +13,10 @@ const LISTED_PREFIXES: usize = 3;
 /// The bytes of all rows of a tally, which has to fit into a record however many users there are. Half of them are kept
 /// for refusals.
 const MAX_ROW_BYTES: usize = 512 << 10;
+/// Any reader can answer, and each answer is replicated.
+const MAX_ROW_BYTES_OF_USER: usize = 32 << 10;
+/// An edge names its users itself. The users that a call names count in any case.
+const MAX_USERS: usize = 2_000;
 /// What a row takes besides its texts.
 const ROW_BYTES: usize = 100;
 
@@ -52,7 +56,10 @@ impl Tally {
     pub(super) fn count(&mut self, call: &Call, user: &str, mut instance: Instance) {
         instance.prefixes.retain(|prefix| concerns(call, prefix));
         instance.prefixes.truncate(LISTED_PREFIXES);
-        if instance.prefixes.is_empty() {
+        let has_room = self.users.len() < MAX_USERS
+            || self.users.contains_key(user)
+            || call.min_uptime.contains_key(user);
+        if instance.prefixes.is_empty() || !has_room {
             return;
         }
         let is_old = call.min_uptime.get(user).is_none_or(|least| instance.uptime >= *least);
@@ -73,6 +80,9 @@ impl Tally {
         let all = self.users.entry(user.to_owned()).or_default();
         self.row_bytes -= bytes(all);
         add(all, one);
+        while bytes(all) > MAX_ROW_BYTES_OF_USER {
+            all.instances.pop();
+        }
         self.row_bytes += bytes(all);
     }
 }
@@ -170,5 +180,19 @@ mod tests {
         tally.count(&call(), "last", instance("a", "", InstanceState::Refusing));
         assert!(serde_json::to_vec(&tally).unwrap().len() < MAX_ROW_BYTES);
         assert_eq!((tally.users["user-7"].running, tally.users["last"].instances.len()), (50, 1));
+    }
+
+    #[test]
+    fn no_client_can_make_a_tally_large() {
+        let (mut tally, long) = (Tally::default(), format!("shop/main/{}", "k".repeat(1_000)));
+        let size = |tally: &Tally| serde_json::to_vec(tally).unwrap().len();
+        for number in 0..100 {
+            tally.count(&call(), "bi", instance(number, &long, InstanceState::Refusing));
+        }
+        assert!(size(&tally) < 40_000 && tally.users["bi"].refusing == 100, "{}", size(&tally));
+        for user in (0..10_000).map(|number| format!("edge:{number}")).chain(["shop".to_owned()]) {
+            tally.count(&call(), &user, instance("a", "", InstanceState::Running));
+        }
+        assert!(size(&tally) < 1 << 20 && tally.users["shop"].running == 1, "{}", size(&tally));
     }
 }
