@@ -12,7 +12,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 const HOUR: u64 = 3_600_000;
 
-/// It follows the key `cart` of a prefix until it is dropped, and refuses the value `"bad"`. It claims to be an hour older
+/// It follows the key `cart` of a prefix until it is dropped, and refuses the value `"bad"` or none. It claims to be an hour older
 /// than it is.
 pub(crate) struct Application(
     #[expect(dead_code, reason = "it ends the task")] AbortOnDropHandle<()>,
@@ -45,7 +45,7 @@ impl Application {
                 let is_bad = subscriber
                     .values(&selection)
                     .get(&key)
-                    .is_some_and(|it| it.value.as_bytes() == br#""bad""#);
+                    .is_none_or(|it| it.value.as_bytes() == br#""bad""#);
                 let refusal = Acceptance::Refused(RefusalReason::Invalid, Some(key.clone()));
                 subscriber.answer_roll_calls(&mut stream, |instance| {
                     let own = instance(if is_bad { refusal.clone() } else { Acceptance::Accepted });

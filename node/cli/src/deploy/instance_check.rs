@@ -31,12 +31,29 @@ pub(super) struct InstanceCheck<'a> {
     origin: Instant,
 }
 
-/// Whether the values of a stage are about to be written.
+/// The values that a check concerns.
 pub(super) enum Values {
-    New,
-    /// They are in use, so only the refusals from before their write are excused. With `true`, this continues their check,
-    /// and keeps its counts too.
-    Written(Needs, bool),
+    /// They are about to replace a deployment of this age.
+    New(Duration),
+    /// They were written so long ago, and their check goes on with these needs.
+    Resumed(Needs, Duration),
+    /// They are in use, so only the refusals from before their write are excused.
+    Unchanged(Needs),
+}
+
+impl Values {
+    /// `present` are the needs by a new roll call.
+    fn needs(&self, mut present: Needs) -> Needs {
+        let (Self::Resumed(stored, _) | Self::Unchanged(stored)) = self else { return present };
+        for (user, need) in &mut present {
+            let stored = stored.get(user);
+            let count = stored
+                .filter(|_| matches!(self, Self::Resumed(..)))
+                .map_or(need.count, |it| it.count);
+            *need = InstanceNeed { count, ..stored.cloned().unwrap_or_default() };
+        }
+        present
+    }
 }
 
 impl<'a> InstanceCheck<'a> {
@@ -47,46 +64,57 @@ impl<'a> InstanceCheck<'a> {
         limits: Limits,
         values: Values,
     ) -> Result<Self, Failure> {
-        let (prefix, origin, mut young_since) = (stage.prefix.as_str(), Instant::now(), None);
+        let (prefix, origin, mut patience) = (stage.prefix.as_str(), Instant::now(), None);
         loop {
-            let start = Instant::now();
-            let found = writer
-                .survey(
-                    stage,
-                    limits,
-                    origin + limits.timeout + MIN_AGE * u32::from(young_since.is_some()),
-                )
-                .await?;
-            let mut needs = writer.needs(stage, &found)?;
-            if let Values::Written(stored, keeps_counts) = &values {
-                for (user, need) in &mut needs {
-                    let count = stored
-                        .get(user)
-                        .filter(|_| *keeps_counts)
-                        .map_or(need.count, |it| it.count);
-                    *need = InstanceNeed { count, ..stored.get(user).cloned().unwrap_or_default() };
-                }
+            let (start, deadline) = (Instant::now(), patience.unwrap_or(origin) + limits.timeout);
+            let found = writer.survey(stage, limits, deadline).await?;
+            let needs = values.needs(writer.needs(stage, &found)?);
+            let mut judge = Judge::new(limits, needs, &found, origin.elapsed());
+            match values {
+                Values::New(in_use) => match judge.awaited(&found, in_use + origin.elapsed()) {
+                    Some(event) if patience.is_none_or(|end| start < end) => {
+                        if patience.is_none() {
+                            output::notice(format_args!("{prefix}: waiting until {event}"));
+                            patience = Some(Instant::now() + MIN_AGE);
+                        }
+                        sleep(SURVEY_PAUSE).await;
+                        continue;
+                    }
+                    _ => note_absent_users(stage, &found),
+                },
+                Values::Resumed(_, age) => judge.note_written(Duration::ZERO, age),
+                Values::Unchanged(_) => {}
             }
-            let judge = Judge::new(limits, needs, &found, origin.elapsed());
-            let is_patient = young_since.is_none_or(|since| start < since + MIN_AGE);
-            if !(matches!(values, Values::New) && is_patient && judge.awaits_cohort(&found)) {
-                for user in verdict::absent(&stage.instances, &found) {
-                    output::notice(format_args!(
-                        "{prefix}: no instance of {} runs yet, so the check waits for one; \
-                         --no-instances skips it if the applications start later",
-                        escaped(user)
-                    ));
-                }
-                return Ok(Self { writer, prefix, judge, origin });
+            return Ok(Self { writer, prefix, judge, origin });
+        }
+    }
+
+    /// Returns the objections to narrower modes, which precede the values. An instance that took the values first, and then
+    /// missed a key, would refuse their undo and so keep them.
+    pub(super) async fn objections_to_modes(&self) -> Vec<String> {
+        let (request, end) = (RollCallRequest::default(), Instant::now() + MIN_AGE);
+        loop {
+            let start = self.origin.elapsed();
+            let holding =
+                roll_call::hold(self.writer.client, self.prefix, &request, PATIENCE, |_| false);
+            let found = holding.await.unwrap_or_default();
+            let objections = self.judge.objections(&found, start);
+            let is_open = found.nodes.is_empty() || self.judge.has_busy(&found);
+            if !objections.is_empty() || !is_open || end <= Instant::now() {
+                return objections;
             }
-            young_since.get_or_insert_with(|| {
-                let seconds = MIN_AGE.as_secs();
-                output::notice(format_args!(
-                    "{prefix}: waiting until enough instances have run for {seconds} seconds"
-                ));
-                Instant::now()
-            });
-            sleep(SURVEY_PAUSE).await;
+            sleep(SURVEY_PAUSE / 2).await;
+        }
+    }
+
+    /// For a rollout with narrower modes. An earlier attempt may have caused the refusals, and the next stage would get
+    /// modes that no undo takes back.
+    pub(super) fn excuse_nobody(&mut self) {
+        if self.judge.excuse_nobody() {
+            output::notice(format_args!(
+                "{}: instances that were failing already are not excused, since this rollout narrows a mode",
+                self.prefix
+            ));
         }
     }
 
@@ -95,7 +123,7 @@ impl<'a> InstanceCheck<'a> {
     }
 
     pub(super) fn note_written(&mut self) {
-        self.judge.note_written(self.origin.elapsed());
+        self.judge.note_written(self.origin.elapsed(), Duration::ZERO);
     }
 
     /// Holds roll calls until there is a verdict. `state` gets the result of each.
@@ -113,7 +141,16 @@ impl<'a> InstanceCheck<'a> {
             )
             .await;
             let failure = found.as_ref().err().map(ToString::to_string);
-            match self.judge.observe(&found.unwrap_or_default(), [start, self.origin.elapsed()]) {
+            let found = found.unwrap_or_default();
+            let verdict = self.judge.observe(&found, [start, self.origin.elapsed()]);
+            if matches!(verdict, Verdict::Passed | Verdict::Undecided(_)) {
+                self.writer.note_exceptions(
+                    self.prefix,
+                    "the values",
+                    &self.judge.exceptions(&found),
+                );
+            }
+            match verdict {
                 Verdict::Passed => return Ok(()),
                 Verdict::Failed(reason) => return Err(Setback::Failed(reason)),
                 Verdict::Undecided(text) => {
@@ -177,12 +214,14 @@ impl Writer<'_> {
                 format!("still busy with the values: {}", counted(busy(&found), "instance"))
             }),
         );
+        self.note_exceptions(prefix, id, &lines);
+    }
+
+    fn note_exceptions(&self, prefix: &str, deployment: &str, lines: &[String]) {
         lines.iter().for_each(|line| output::notice(format_args!("{prefix}: {line}")));
         if !lines.is_empty() {
-            output::notice(format_args!(
-                "not all instances run {id}; see: {}",
-                self.instances_command(prefix)
-            ));
+            let see = self.instances_command(prefix);
+            output::notice(format_args!("not all instances run {deployment}; see: {see}"));
         }
     }
 
@@ -232,6 +271,17 @@ impl Writer<'_> {
                 &format_args!("{reason}. Upgrade those, or lower the share; see: {see}"),
             )
         })
+    }
+}
+
+/// The name of a user without instances may be mistyped.
+fn note_absent_users(Stage { prefix, instances, .. }: &Stage, found: &RollCall) {
+    for user in instances.keys().filter(|user| !found.users.contains_key(*user)) {
+        output::notice(format_args!(
+            "{prefix}: no instance of {} runs yet, so the check waits for one; --no-instances skips it if the \
+             applications start later",
+            escaped(user)
+        ));
     }
 }
 

@@ -104,6 +104,14 @@ impl<'a> Plan<'a> {
         self.state.current.as_ref().filter(narrows).filter(|_| !self.stage.modes.is_empty())
     }
 
+    pub(super) fn narrows(&self) -> bool {
+        self.modes.iter().any(ModeChange::removes_access)
+    }
+
+    pub(super) fn widens(&self) -> bool {
+        self.modes.iter().any(|change| change.widened().is_some())
+    }
+
     /// Whether the values wait until all other nodes have narrower modes.
     pub(super) fn needs_barrier(&self) -> bool {
         self.state.nodes.len() > 1 && self.modes.iter().any(|change| change.narrowed().is_some())
@@ -209,6 +217,10 @@ impl ModeChange<'_> {
     pub(super) fn narrowed(&self) -> Option<Mode> {
         let both = self.before.mode.and(self.after);
         (self.before.is_inherited || both != self.before.mode).then_some(both)
+    }
+
+    pub(super) fn removes_access(&self) -> bool {
+        self.before.mode.and(self.after) != self.before.mode
     }
 
     /// Whether users can read the key afterwards who cannot now.

@@ -1,8 +1,11 @@
 //! Applies the stages in turn: each is written, delivered and checked before the next one begins.
 
+use std::time::Duration;
+
 use futures_util::future::join_all;
 use kvs_client::DeploymentState;
 use kvs_client::full::{Deployment, DeploymentKind, DeploymentRequest};
+use kvs_system::time::{Clock as _, SystemClock};
 use tokio::time::Instant;
 
 use super::check::{Check, Setback};
@@ -104,7 +107,7 @@ impl<'a> Rollout<'a> {
                     instances: instances.as_ref().map(InstanceCheck::needs).unwrap_or_default(),
                     ..plan.request(new_id('d'), DeploymentKind::Apply)
                 };
-                let deployment = self.write(plan, request, written).await?;
+                let deployment = self.write(plan, request, written, instances.as_ref()).await?;
                 instances.iter_mut().for_each(InstanceCheck::note_written);
                 deployment
             }
@@ -160,14 +163,15 @@ impl<'a> Rollout<'a> {
         };
         let (writer, prefix) = (self.writer, plan.prefix());
         let counting = async {
+            let stored = async |current: &Deployment| {
+                let id = current.origin().unwrap_or(&current.id);
+                let reading = async || writer.client.full().deployment(prefix, Some(id)).await;
+                writer.repeat(reading).await.map(|details| details.instances)
+            };
             let values = match step {
-                Step::Resume(current) | Step::Check(current) => {
-                    let id = current.origin().unwrap_or(&current.id);
-                    let details = writer
-                        .repeat(async || writer.client.full().deployment(prefix, Some(id)).await);
-                    Values::Written(details.await?.instances, matches!(step, Step::Resume(_)))
-                }
-                _ => Values::New,
+                Step::Resume(current) => Values::Resumed(stored(current).await?, age(current)),
+                Step::Check(current) => Values::Unchanged(stored(current).await?),
+                _ => Values::New(plan.state.current.as_ref().map(age).unwrap_or_default()),
             };
             InstanceCheck::begin(writer, plan.stage, limits, values).await
         };
@@ -215,9 +219,20 @@ impl<'a> Rollout<'a> {
         plan: &Plan<'_>,
         request: DeploymentRequest,
         written: &Written<'_>,
+        instances: Option<&InstanceCheck<'_>>,
     ) -> Result<Deployment, Stop> {
-        let failure = match self.writer.write_stage(plan, request, &self.interruption).await {
-            Ok(deployment) => return Ok(deployment),
+        let failure = match self.writer.prepare_stage(plan, &self.interruption).await {
+            Ok(previous) => {
+                self.check_modes(plan, written, instances).await?;
+                match self
+                    .writer
+                    .write_stage(plan, &DeploymentRequest { previous, ..request })
+                    .await
+                {
+                    Ok(deployment) => return Ok(deployment),
+                    Err(failure) => failure,
+                }
+            }
             Err(failure) => failure,
         };
         match self.interruption.unless(async {}).await {
@@ -226,6 +241,27 @@ impl<'a> Rollout<'a> {
             }
             _ => Err(Stop::Leave(failure)),
         }
+    }
+
+    /// Asks the instances between the narrower modes of a stage and its values.
+    async fn check_modes(
+        &self,
+        plan: &Plan<'_>,
+        written: &Written<'_>,
+        instances: Option<&InstanceCheck<'_>>,
+    ) -> Result<(), Stop> {
+        let Some(instances) = instances.filter(|_| plan.narrows()) else { return Ok(()) };
+        let prefix = plan.prefix();
+        let reason = match self.interruption.unless(Box::pin(instances.objections_to_modes())).await
+        {
+            Ok(objections) if objections.is_empty() => return Ok(()),
+            Ok(objections) => objections.join("\n"),
+            Err(reason) => reason,
+        };
+        self.writer.note_kept_modes(plan, "only a person may open it");
+        let reason =
+            format!("{reason}\n{prefix} has its narrower modes, but its values are unchanged.");
+        Err(if written.is_empty() { Stop::Leave(Failure::new(reason)) } else { Stop::Undo(reason) })
     }
 
     /// Also names the instances that refuse, unless a check of the `instances` follows.
@@ -273,11 +309,14 @@ impl<'a> Rollout<'a> {
     /// `unchecked` is the id of the deployment that gets the result, unless the values have passed a check already.
     async fn run_check(
         &self,
-        (check, instances): (&Check, Option<InstanceCheck<'_>>),
+        (check, mut instances): (&Check, Option<InstanceCheck<'_>>),
         deployment: &Deployment,
         unchecked: Option<&str>,
     ) -> Result<(), Stop> {
         let (Deployment { prefix, id, .. }, start) = (deployment, Instant::now());
+        if self.plans.iter().any(Plan::narrows) {
+            instances.iter_mut().for_each(InstanceCheck::excuse_nobody);
+        }
         let result = Box::pin(check.run(deployment, instances, &self.interruption)).await;
         let seconds = start.elapsed().as_secs();
         result.map_err(|setback| self.stop_after(setback, deployment, seconds))?;
@@ -303,9 +342,14 @@ impl<'a> Rollout<'a> {
             Setback::Undecided(state) => {
                 let (timeout, see) =
                     (self.writer.options.timeout, self.writer.instances_command(prefix));
+                let advice = if self.plans.iter().any(Plan::widens) {
+                    "Wider modes are set only after the check. If the instances need them, add --no-instances."
+                } else {
+                    "Run the command again to continue."
+                };
                 let reason = format!(
                     "{prefix}: the instances have not confirmed {id} within the --timeout of {timeout} ({state}); see: {see}\n\
-                     Nothing was undone. Run the command again to continue, or: {}",
+                     Nothing was undone. {advice} To go back: {}",
                     self.writer.command("undo", prefix)
                 );
                 return Stop::Leave(Failure::with_code(reason, exit::UNCONFIRMED));
@@ -373,4 +417,9 @@ impl<'a> Rollout<'a> {
         lines.extend(join_all(waits).await.into_iter().flatten());
         Failure::with_code(format!("{reason}\n{}", lines.join("\n")), code)
     }
+}
+
+/// A difference between the clocks moves only the bounds of waits and of reported failures.
+fn age(deployment: &Deployment) -> Duration {
+    Duration::from_millis(SystemClock.now().0.saturating_sub(deployment.timestamp))
 }

@@ -36,14 +36,10 @@ impl Writer<'_> {
     }
 
     /// Narrower modes outlast an undo, since the history still has the values that they hide.
-    pub(super) fn note_kept_modes(&self, plan: &Plan<'_>) {
-        let narrowed = plan
-            .modes
-            .iter()
-            .filter(|change| change.narrowed().is_some_and(|mode| mode != change.before.mode));
-        for change in narrowed {
+    pub(super) fn note_kept_modes(&self, plan: &Plan<'_>, reason: &str) {
+        for change in plan.modes.iter().filter(|change| change.removes_access()) {
             output::notice(format_args!(
-                "{} keeps its narrower mode, since its history has the undone values; to open it again: kvs chmod {} {}{}",
+                "{} keeps its narrower mode, since {reason}; to open it again: kvs chmod {} {}{}",
                 change.key,
                 change.before.mode,
                 shell_word(change.key),

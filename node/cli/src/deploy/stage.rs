@@ -13,19 +13,25 @@ use super::writer::{Writer, may_be_written, new_id};
 use crate::{CommandResult, Failure, output};
 
 impl Writer<'_> {
+    /// Does all that precedes the schemas and values. Returns the id of the deployment that is current then.
+    pub(super) async fn prepare_stage(
+        &self,
+        plan: &Plan<'_>,
+        interruption: &Interruption,
+    ) -> Result<Option<String>, Failure> {
+        let prefix = plan.prefix();
+        self.prepare(plan, interruption).await.map_err(|failure| {
+            failure.map_reason(|reason| format!("{reason}; the values of {prefix} are unchanged"))
+        })
+    }
+
     pub(super) async fn write_stage(
         &self,
         plan: &Plan<'_>,
-        request: DeploymentRequest,
-        interruption: &Interruption,
+        request: &DeploymentRequest,
     ) -> Result<Deployment, Failure> {
         let prefix = plan.prefix();
-        let previous = self.prepare(plan, interruption).await.map_err(|failure| {
-            failure.map_reason(|reason| format!("{reason}; the values of {prefix} are unchanged"))
-        })?;
-        let request = DeploymentRequest { previous, ..request };
-        let written =
-            self.with_schemas((plan, Schemas::New), self.deploy(prefix, &request)).await?;
+        let written = self.with_schemas((plan, Schemas::New), self.deploy(prefix, request)).await?;
         self.report(prefix, &Event::written(&written));
         Ok(written)
     }
@@ -46,7 +52,6 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// Does all that precedes the schemas and values. Returns the id of the deployment that is current then.
     async fn prepare(
         &self,
         plan: &Plan<'_>,
@@ -128,7 +133,7 @@ impl Writer<'_> {
         {
             Ok(undo) => {
                 self.report(prefix, &Event::Undone { id, by: &undo.id });
-                self.note_kept_modes(plan);
+                self.note_kept_modes(plan, "its history has the undone values");
                 note_kept_schemas(deployment, &undo);
                 return Some(
                     older_nodes::with_intent(self.client, undo.clone()).await.unwrap_or(undo),

@@ -51,8 +51,8 @@ pub(super) struct Limits {
 pub(super) struct Judge {
     limits: Limits,
     users: BTreeMap<String, Progress>,
-    /// Earlier failed starts are not due to the deployment.
-    written: Duration,
+    /// A time, and the age of the deployment at that time. Earlier failed starts are not due to it.
+    written: (Duration, Duration),
     /// The start of the first roll call after the delivery.
     began: Option<Duration>,
     busy_interval: Duration,
@@ -101,7 +101,7 @@ pub(super) fn needs(shares: &Shares, found: &RollCall) -> Result<Needs, String> 
         }
         let names = |is_objecting: bool| -> BTreeSet<_> {
             let rows = all.instances.iter().filter(|it| objects(it, Duration::MAX) == is_objecting);
-            rows.map(|it| it.name.clone()).collect()
+            rows.map(|it| excuse(user, it)).collect()
         };
         Ok((
             user.clone(),
@@ -109,14 +109,6 @@ pub(super) fn needs(shares: &Shares, found: &RollCall) -> Result<Needs, String> 
         ))
     };
     shares.iter().map(need).collect()
-}
-
-/// The users without any instance, whose name may be mistyped.
-pub(super) fn absent<'a>(
-    shares: &'a Shares,
-    found: &'a RollCall,
-) -> impl Iterator<Item = &'a String> {
-    shares.keys().filter(|user| !found.users.contains_key(*user))
 }
 
 /// The request for a roll call before there is any cohort.
@@ -142,23 +134,46 @@ impl Judge {
             (user, Progress { need, cohort, ..Progress::default() })
         };
         let users = needs.into_iter().map(progress).collect();
-        Self { limits, users, written: now, began: None, busy_interval: FIRST_BUSY_INTERVAL }
+        let written = (now, Duration::ZERO);
+        Self { limits, users, written, began: None, busy_interval: FIRST_BUSY_INTERVAL }
     }
 
     pub(super) fn needs(&self) -> Needs {
         self.users.iter().map(|(user, progress)| (user.clone(), progress.need.clone())).collect()
     }
 
-    /// Whether the write should wait, since instances that are too young now could form a cohort.
-    pub(super) fn awaits_cohort(&self, found: &RollCall) -> bool {
-        let has_instances = |all: &UserInstances| all.running + all.busy > 0;
-        self.users
-            .iter()
-            .any(|(user, it)| it.cohort.is_none() && has_instances(of_user(found, user)))
+    /// What the write should wait for, for up to [`MIN_AGE`]. `in_use` is the age of the deployment that it replaces.
+    pub(super) fn awaited(&self, found: &RollCall, in_use: Duration) -> Option<&'static str> {
+        let any = |test: fn(&Progress, &UserInstances) -> bool| {
+            self.users.iter().any(|(user, progress)| test(progress, of_user(found, user)))
+        };
+        if any(|progress, all| progress.cohort.is_none() && all.running + all.busy > 0) {
+            Some("enough instances have run for 30 seconds")
+        } else if has_younger_node(found, RETURN_TIME.min(in_use)) {
+            // The need would leave them out.
+            Some("the instances of a restarted node have returned")
+        } else {
+            // They may be refusing already, and would not be excused.
+            any(|_, all| all.busy > 0).then_some("no instance is busy")
+        }
     }
 
-    pub(super) const fn note_written(&mut self, now: Duration) {
-        self.written = now;
+    /// The write was `age` ago.
+    pub(super) const fn note_written(&mut self, now: Duration, age: Duration) {
+        self.written = (now, age);
+    }
+
+    /// Returns whether any instance was excused.
+    pub(super) fn excuse_nobody(&mut self) -> bool {
+        let had_any = self.users.values().any(|it| !it.need.excused.is_empty());
+        for Progress { need, .. } in self.users.values_mut() {
+            *need = InstanceNeed { count: need.count, ..InstanceNeed::default() };
+        }
+        had_any
+    }
+
+    pub(super) fn has_busy(&self, found: &RollCall) -> bool {
+        self.users.keys().any(|user| of_user(found, user).busy > 0)
     }
 
     pub(super) fn request(&self, now: Duration) -> RollCallRequest {
@@ -177,17 +192,15 @@ impl Judge {
             let is_cut_off = need.refusing > MAX_LISTED;
             let has_grown = all.refusing > need.refusing;
             let is_new = |it: &&Instance| {
-                objects(it, start.saturating_sub(self.written))
-                    && !need.excused.contains(&it.name)
+                objects(it, start.saturating_sub(self.written.0) + self.written.1)
+                    && !need.excused.contains(&excuse(user, it))
                     && (it.state == InstanceState::Failed || !is_cut_off || has_grown)
             };
             new.extend(all.instances.iter().filter(is_new).map(|it| (user, it)));
-            if has_grown && all.refusing > MAX_LISTED {
-                lines.push(format!(
-                    "{} instances of {} refuse the values",
-                    all.refusing,
-                    escaped(user)
-                ));
+            let listed = all.instances.iter().filter(|it| it.state == InstanceState::Refusing);
+            if has_grown && all.refusing > listed.count() as u64 {
+                let (count, user) = (counted(all.refusing, "instance"), escaped(user));
+                lines.push(format!("refusing the values: {count} of {user}"));
             }
         }
         [objections(new.into_iter()), lines].concat()
@@ -201,15 +214,14 @@ impl Judge {
         }
         let (limits, began) = (self.limits, *self.began.get_or_insert(start));
         let is_conclusive = limits.is_conclusive(found);
-        let is_settled =
-            found.nodes.iter().filter_map(|node| node.uptime).all(|up| up >= millis(RETURN_TIME));
+        let is_settled = !has_younger_node(found, RETURN_TIME);
         let (mut states, mut has_passed, mut is_over) = (Vec::new(), is_conclusive, false);
         for (user, progress) in &mut self.users {
             let all = of_user(found, user);
             if is_conclusive {
                 progress.update(all, is_settled, [start, end]);
             } else {
-                progress.misses = 0;
+                (progress.misses, progress.busy_since) = (0, None);
             }
             if let Some(failure) = progress.failure(all, start, limits).filter(|_| is_conclusive) {
                 return Verdict::Failed(format!(
@@ -233,20 +245,29 @@ impl Judge {
         };
         match (has_passed, is_over) {
             (true, _) => Verdict::Passed,
-            (false, true) => {
-                Verdict::Undecided([vec![state], self.excused(found)].concat().join("; "))
-            }
+            (false, true) => Verdict::Undecided(state),
             (false, false) => Verdict::Open(self.next_start(found, start), state),
         }
     }
 
-    /// The refusals that began before the write, and may be why too few instances are running.
-    fn excused(&self, found: &RollCall) -> Vec<String> {
-        let rows = self
-            .users
-            .keys()
-            .flat_map(|user| of_user(found, user).instances.iter().map(move |it| (user, it)));
-        objections(rows.filter(|(_, it)| it.state == InstanceState::Refusing))
+    /// The instances that do not run the values, although they have not failed the check.
+    pub(super) fn exceptions(&self, found: &RollCall) -> Vec<String> {
+        let all = self.users.keys().map(|user| (user, of_user(found, user)));
+        let rows =
+            all.clone().flat_map(|(user, all)| all.instances.iter().map(move |it| (user, it)));
+        let mut lines = objections(rows.filter(|(_, it)| it.state == InstanceState::Refusing));
+        for (user, all) in all {
+            for (count, state) in [
+                (all.busy, "still busy"),
+                (all.silent, "silent"),
+                (all.unknown, "unable to answer"),
+            ] {
+                let line =
+                    || format!("{state}: {} of {}", counted(count, "instance"), escaped(user));
+                lines.extend((count > 0).then(line));
+            }
+        }
+        lines
     }
 
     fn next_start(&mut self, found: &RollCall, start: Duration) -> Duration {
@@ -254,7 +275,7 @@ impl Judge {
         if has_misses {
             return start + INTERVAL;
         }
-        let is_busy = self.users.keys().any(|user| of_user(found, user).busy > 0);
+        let is_busy = self.has_busy(found);
         let interval = if is_busy { self.busy_interval } else { INTERVAL };
         self.busy_interval = if is_busy { INTERVAL.min(interval * 2) } else { FIRST_BUSY_INTERVAL };
         let ends =
@@ -268,6 +289,7 @@ impl Progress {
     fn update(&mut self, all: &UserInstances, is_settled: bool, [start, end]: [Duration; 2]) {
         if alive(all) < self.need.count {
             self.misses = if is_settled && self.cohort.is_some() { self.misses + 1 } else { 0 };
+            self.busy_since = None;
             return;
         }
         (self.cohort, self.misses) = (self.cohort.or(Some(end)), 0);
@@ -290,8 +312,9 @@ impl Progress {
         let need = self.need.count;
         if self.misses >= MISSES {
             return Some(format!(
-                "only {} of the {need} that are needed have kept running. The others have crashed, hang, or were stopped; \
-                 after a scale-down or a rolling update, run the command again",
+                "only {} of the {need} that are needed have kept running. The others have crashed, hang, or were stopped. \
+                 If that was a scale-down or a rolling update, run the command again. Otherwise, restart them first, since \
+                 the next check counts only the instances that it finds",
                 alive(all)
             ));
         }
@@ -320,9 +343,19 @@ impl Progress {
     }
 }
 
+fn has_younger_node(found: &RollCall, age: Duration) -> bool {
+    found.nodes.iter().filter_map(|node| node.uptime).any(|uptime| uptime < millis(age))
+}
+
 fn of_user<'a>(found: &'a RollCall, user: &str) -> &'a UserInstances {
     static NONE: LazyLock<UserInstances> = LazyLock::new(UserInstances::default);
     found.users.get(user).unwrap_or(&NONE)
+}
+
+/// The name by which an instance is excused. The failed starts at an edge have its name, but are those of other processes.
+fn excuse(user: &str, Instance { name, state, .. }: &Instance) -> String {
+    let is_behind_edge = user.starts_with("edge:") && *state == InstanceState::Failed;
+    if is_behind_edge { format!("{name} (failed starts)") } else { name.clone() }
 }
 
 /// Those that are old enough, and have not refused.

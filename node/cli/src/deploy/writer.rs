@@ -149,7 +149,7 @@ impl Writer<'_> {
     }
 
     /// Waits briefly for the nodes and edges that have confirmed a bad deployment, and warns if one lacks its undo. That
-    /// deployment may be the very reason why the undo does not arrive.
+    /// deployment may be the very reason why the undo does not arrive. Also names the instances that refuse the undo.
     pub(super) async fn wait_for_undo(
         &self,
         bad: &Deployment,
@@ -159,7 +159,9 @@ impl Writer<'_> {
         let lagging = |found: &Delivery| delivery::last_confirming(found, &bad.id);
         let timeout = self.options.timeout.min(UNDO_WAIT);
         let found = delivery::wait(self.client, (prefix, id), timeout, |it| lagging(it).is_empty());
-        let names = Some(lagging(&found.await.ok()?)).filter(|names| !names.is_empty())?;
+        let found = found.await.ok()?;
+        Box::pin(self.report_refusals(&found)).await;
+        let names = Some(lagging(&found)).filter(|names| !names.is_empty())?;
         Some(format!(
             "The undo of {prefix} has not reached {}, where the undone values may still be in use; see: {}",
             names.join(", "),

@@ -130,6 +130,50 @@ async fn commands_without_the_check_name_a_refusing_binding_and_keep_their_outpu
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_mode_that_breaks_the_first_stage_gets_no_further_however_often_it_is_applied() {
+    let (shop, stages) = (Shop::with_accounts(), STAGES.replace("anonymous", "web"));
+    let apply = |mode: &str, cart, options: &str| {
+        shop.write([
+            ("kvs-apply.yaml", &format!("{stages}modes: {{cart: {mode}}}")),
+            ("base/cart", cart),
+        ]);
+        shop.kvs(&format!("apply config --yes --local node1 {options}"))
+    };
+    let carts = || ["canary", "main"].map(|stage| shop.admin(&format!("get shop/{stage}/cart")));
+    shop.remove("cart");
+    shop.remove("tax");
+    apply("cdwr-------r", "1", "--no-instances --allow-wider-access").success();
+    let option = shop.user("web", "read:shop");
+    let client = Client::new(&shop.url, Some(option["--token".len()..].trim())).unwrap();
+    let _web = Application::start(&client, "web-1", "shop/canary").await;
+
+    let first = apply("cdwr--------", "2", "--for 0s").code(1);
+    prints(&first, ["web-1 of web refuses", "kvs chmod cdwr-------r shop/canary/cart"]);
+    assert_eq!(carts(), ["1\n", "1\n"]);
+    let second = apply("cdwr--------", "2", "--for 0s").code(6);
+    prints(&second, ["are not excused", "not all instances run d-", "shop/main  not started"]);
+    let reverted = apply("cdwr-------r", "3", "--allow-wider-access --timeout 1s").code(5);
+    prints(&reverted, ["web-1 of web refuses", "If the instances need them, add --no-instances"]);
+}
+
+#[test]
+fn kvs_env_logs_a_key_that_has_disappeared_without_the_name_of_a_secret() {
+    let shop = Shop::new();
+    shop.run("put app/n 1");
+    shop.run("put app/secrets/swordfish 1");
+    let log = shop.machine.file("env.log", "");
+    let mut command = shop.process("env app -- sleep 600");
+    command.env("KVS_INSTANCE", "web-1").stderr(std::fs::File::create(&log).unwrap());
+    let _env = Foreground::new(command.stdout(Stdio::piped()).spawn().unwrap());
+    shop.until_instance("app", "running", None);
+    shop.run("delete app/secrets/swordfish");
+    wait::block_until("the log has the key", || {
+        let text = std::fs::read_to_string(&log).unwrap();
+        if text.contains("the key app/secrets/* has disappeared") { Ok(()) } else { Err(text) }
+    });
+}
+
 #[test]
 fn an_interrupted_check_is_not_reported_as_failed() {
     let shop = Shop::staged();

@@ -25,7 +25,7 @@ struct Process {
 #[derive(Default)]
 struct World {
     processes: Vec<Process>,
-    /// The name and the time of each failed start.
+    /// The name and the time of each failed start, which has the user of the first process.
     failed_starts: Vec<(&'static str, i64)>,
     /// When the second of two nodes is down. Half of the answers go there.
     outages: Vec<Range<i64>>,
@@ -118,7 +118,12 @@ impl World {
             let (name, age) = ((*name).to_owned(), Some((now - at).unsigned_abs() * 1_000));
             let failed =
                 Instance { name, age, state: InstanceState::Failed, ..Instance::default() };
-            found.users.entry("shop".to_owned()).or_default().instances.push(failed);
+            found
+                .users
+                .entry(self.processes[0].user.to_owned())
+                .or_default()
+                .instances
+                .push(failed);
         }
         for all in found.users.values_mut() {
             all.instances.sort_by_key(|it| (it.state, it.name.clone()));
@@ -140,7 +145,7 @@ impl World {
 
     /// The verdict, and its second.
     fn check(&self, mut judge: Judge, mut now: i64) -> (Verdict, i64) {
-        judge.note_written(time(now));
+        judge.note_written(time(now), Duration::from_secs(now.unsigned_abs()));
         loop {
             let (found, end) = self.roll_call(now, &judge.request(time(now)));
             match judge.observe(&found, [time(now), time(end)]) {
@@ -148,6 +153,11 @@ impl World {
                 verdict => return (verdict, end),
             }
         }
+    }
+
+    fn awaited(&self) -> Option<&'static str> {
+        let (found, _) = self.roll_call(-3, &RollCallRequest::default());
+        self.judge(&shares("shop", "100%"), -3, None).awaited(&found, Duration::from_hours(1))
     }
 
     fn roll_out(&self, share: &str) -> (Verdict, i64) {
@@ -235,9 +245,8 @@ fn without_instances_the_first_ones_form_the_cohort() {
 #[test]
 fn the_deaths_of_a_crash_loop_do_not_undo_its_fix() {
     let world = world([fleet(3, -10..2), fleet(3, 25..1_000)]);
-    let judge = world.judge(&shares("shop", "100%"), -3, None);
-    assert!(judge.awaits_cohort(&world.roll_call(-3, &RollCallRequest::default()).0));
-    assert_eq!(world.check(judge, 0), (Verdict::Passed, 120));
+    assert!(world.awaited().is_some_and(|it| it.contains("30 seconds")));
+    assert_eq!(world.roll_out("100%"), (Verdict::Passed, 120));
 }
 
 #[test]
@@ -334,5 +343,66 @@ fn more_refusals_than_a_roll_call_lists_are_judged_by_their_number() {
         (Verdict::Passed, 60)
     );
     let growing = world([fleet(1, EVER), many(100..250, EVER), many(300..301, 0..1_000)]);
-    assert_undone(growing.roll_out("100%"), "151 instances of shop refuse", 0);
+    assert_undone(growing.roll_out("100%"), "151 instances of shop", 0);
+}
+
+#[test]
+fn instances_that_were_busy_before_an_outage_have_not_stayed_busy() {
+    let busy = |name| Process { phase: (InstanceState::Busy, 0..1), ..process(name, EVER) };
+    let mut world = world([vec![busy("web-1"), busy("web-2")]]);
+    world.outages.push(1..299);
+    assert_undecided(world.roll_out("100%"), "1 running of 2 needed", 301);
+}
+
+#[test]
+fn a_crash_loop_at_an_edge_is_excused_although_the_edge_is_running() {
+    let edge = |it| Process { user: "edge:till", ..it };
+    let mut world = world([vec![edge(process("store-1", EVER))]]);
+    world.failed_starts = vec![("store-1", -20), ("store-1", 15)];
+    let roll_out =
+        |world: &World| world.check(world.judge(&shares("edge:till", "100%"), -3, None), 0);
+    assert_eq!(roll_out(&world), (Verdict::Passed, 60));
+    world.processes[0] = edge(refusing("store-1", 0..1_000));
+    assert_undone(roll_out(&world), "store-1 of edge:till refuses", 0);
+}
+
+#[test]
+fn a_refusal_counts_even_if_the_list_had_no_room_for_it() {
+    let world = world([fleet(3, EVER), vec![refusing("web-9", 0..1_000)]]);
+    let judge = world.judge(&shares("shop", "50%"), -3, None);
+    let (mut found, _) = world.roll_call(0, &judge.request(time(0)));
+    found.users.values_mut().for_each(|all| all.instances.clear());
+    assert_eq!(judge.objections(&found, time(0)), ["refusing the values: 1 instance of shop"]);
+}
+
+#[test]
+fn the_write_waits_for_instances_that_are_busy_or_have_yet_to_return() {
+    let mut world = world([fleet(4, EVER)]);
+    assert_eq!(world.awaited(), None);
+    world.outages.push(-10..-4);
+    assert!(world.awaited().is_some_and(|it| it.contains("restarted node")));
+    world.outages.clear();
+    world.processes[0].phase = (InstanceState::Busy, -5..0);
+    assert_eq!(world.awaited(), Some("no instance is busy"));
+}
+
+#[test]
+fn a_resumed_check_counts_the_failed_starts_since_the_write() {
+    let (mut world, shares) = (world([fleet(2, EVER)]), shares("shop", "100%"));
+    world.failed_starts = vec![("web-8", 20)];
+    let resumed = world.judge(&shares, 40, Some(world.judge(&shares, -3, None).needs()));
+    assert_undone(world.check(resumed, 40), "web-8 of shop has failed to start", 40);
+}
+
+#[test]
+fn the_instances_that_a_pass_leaves_out_are_named() {
+    let frozen = Process { freezes: -100, ..process("web-8", EVER) };
+    let world = world([fleet(2, EVER), vec![refusing("web-9", EVER), frozen]]);
+    let (found, _) = world.roll_call(60, &RollCallRequest::default());
+    let lines = world.judge(&shares("shop", "100%"), -9, None).exceptions(&found);
+    assert!(
+        matches!(&lines[..], [first, second]
+        if first.contains("web-9 of shop refuses") && second == "silent: 1 instance of shop"),
+        "{lines:?}"
+    );
 }
