@@ -31,6 +31,7 @@ pub(crate) const LIFETIME: Duration = Duration::from_mins(1);
 const ASKING_TIME: Duration = Duration::from_secs(10);
 /// Within [`ASKING_TIME`]. A limit for the whole lifetime would stop a user who checks six stages at once.
 const CALLS_PER_USER: u32 = 32;
+const RETURN_TIME: Duration = Duration::from_secs(2);
 /// This outlasts the longest pause that Kubernetes makes before it restarts a container.
 const FAILED_START_LIFETIME: Duration = Duration::from_mins(10);
 /// The pause before a tally is saved. It doubles up to the second one, so that quick answers give a quick result.
@@ -49,6 +50,10 @@ struct State {
     calls: HashMap<String, Counting>,
     listeners: HashMap<u64, Arc<Inbox>>,
     last_listener: u64,
+    /// The listeners whose requests have ended, with the time until which they may return.
+    leavers: VecDeque<(Instant, u64)>,
+    /// The last of those for each [`Client::identity`].
+    last_leavers: HashMap<[String; 2], u64>,
     /// By user, the oldest first.
     failed_starts: BTreeMap<String, VecDeque<(Instant, Instance)>>,
     /// For each user, the uptime in nanoseconds at which it may start the most calls again.
@@ -99,14 +104,8 @@ impl RollCalls {
     }
 
     pub fn listen(self: &Arc<Self>, client: Client) -> Listener {
-        let (inbox, mut state) = (Arc::new(Inbox::new(client)), self.lock());
-        // An unknown client counts only at the start of a call, since each of its polls would look like another one.
-        if inbox.client.answers {
-            state.calls.values_mut().for_each(|counting| counting.ask(&inbox));
-        }
-        state.last_listener += 1;
-        let id = state.last_listener;
-        state.listeners.insert(id, inbox.clone());
+        let inbox = Arc::new(Inbox::new(client));
+        let id = self.lock().add_listener(inbox.clone());
         Listener { roll_calls: self.clone(), id, inbox }
     }
 
@@ -165,6 +164,7 @@ impl RollCalls {
     pub(crate) fn begin_asking(&self, present: Option<&Present>, uptime: Duration) {
         let (mut state, now) = (self.lock(), Instant::now());
         state.forget_old_failures();
+        state.forget_leavers(now);
         let State { calls, listeners, failed_starts, .. } = &mut *state;
         calls.retain(|_, counting| now < counting.arrived + LIFETIME);
         for counting in calls.values_mut().filter(|counting| counting.marker.is_none()) {
@@ -195,17 +195,6 @@ impl RollCalls {
         Some(due.collect()).filter(|_| !state.calls.is_empty())
     }
 
-    /// Nobody waits for the answer to a marker that was never sent.
-    fn remove_listener(&self, id: u64) {
-        let mut state = self.lock();
-        let Some(inbox) = state.listeners.remove(&id) else { return };
-        for marker in inbox.markers().iter() {
-            if let Some(counting) = state.calls.get_mut(&marker.call.id) {
-                counting.await_answers(&inbox.client.user, -1);
-            }
-        }
-    }
-
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -220,6 +209,52 @@ impl CommitObserver for RollCalls {
 }
 
 impl State {
+    fn add_listener(&mut self, inbox: Arc<Inbox>) -> u64 {
+        // An unknown client counts only at the start of a call, since each of its polls would look like another one.
+        if inbox.client.answers {
+            self.calls.values_mut().for_each(|counting| counting.ask(&inbox));
+            if let Some(earlier) = self.last_leavers.remove(&inbox.client.identity()) {
+                self.remove_listener(earlier);
+            }
+        }
+        self.last_listener += 1;
+        self.listeners.insert(self.last_listener, inbox);
+        self.last_listener
+    }
+
+    /// An edge leaves after each poll, and a subscriber for each reload. So a call still waits for such a client, until it
+    /// returns or [`RETURN_TIME`] is over.
+    fn leave(&mut self, id: u64, now: Instant) {
+        self.forget_leavers(now);
+        match self.listeners.get(&id).filter(|inbox| inbox.client.answers) {
+            Some(inbox) => {
+                self.last_leavers.insert(inbox.client.identity(), id);
+                self.leavers.push_back((now + RETURN_TIME, id));
+            }
+            None => self.remove_listener(id),
+        }
+    }
+
+    fn forget_leavers(&mut self, now: Instant) {
+        while let Some((_, id)) = self.leavers.pop_front_if(|(end, _)| *end <= now) {
+            self.remove_listener(id);
+        }
+    }
+
+    /// Nobody waits for the answer to a marker that was never sent.
+    fn remove_listener(&mut self, id: u64) {
+        let Some(inbox) = self.listeners.remove(&id) else { return };
+        let identity = inbox.client.identity();
+        if self.last_leavers.get(&identity) == Some(&id) {
+            self.last_leavers.remove(&identity);
+        }
+        for marker in inbox.markers().iter() {
+            if let Some(counting) = self.calls.get_mut(&marker.call.id) {
+                counting.await_answers(&inbox.client.user, -1);
+            }
+        }
+    }
+
     fn forget_old_failures(&mut self) {
         self.failed_starts.retain(|_, failures| {
             failures.retain(|(failed_at, _)| failed_at.elapsed() < FAILED_START_LIFETIME);
@@ -271,4 +306,37 @@ impl Counting {
 
 fn millis(time: Duration) -> u64 {
     time.as_millis().try_into().unwrap_or(u64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use kvs_storage::records::roll_calls::MarkerPosition;
+
+    use super::*;
+
+    fn edge() -> Arc<Inbox> {
+        let (user, prefixes) = ("edge:*".to_owned(), vec!["shop".to_owned()]);
+        Arc::new(Inbox::new(Client { user, prefixes, answers: true, ..Client::default() }))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_call_waits_briefly_for_an_edge_that_is_between_two_polls() {
+        let (mut state, now) = (State::default(), Instant::now());
+        let mut counting =
+            Counting::new(Call { prefixes: vec!["shop".to_owned()], ..Call::default() });
+        let (call, position) = (counting.call.clone(), MarkerPosition { sequence: 0 });
+        counting.marker = Some(Marker { call, position, until: now + ASKING_TIME });
+        state.calls.insert(String::new(), counting);
+        let awaited = |state: &State| {
+            Tally::sum([state.calls[""].tally.clone()]).get("edge:*").map_or(0, |all| all.silent)
+        };
+        for _ in 0..2 {
+            let id = state.add_listener(edge());
+            assert_eq!(awaited(&state), 1);
+            state.leave(id, now);
+            assert_eq!(awaited(&state), 1);
+        }
+        state.forget_leavers(now + RETURN_TIME);
+        assert_eq!((awaited(&state), state.listeners.len(), state.last_leavers.len()), (0, 0, 0));
+    }
 }

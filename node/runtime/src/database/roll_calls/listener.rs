@@ -21,6 +21,13 @@ pub struct Client {
     pub heard: Vec<String>,
 }
 
+impl Client {
+    /// What the node can recognize of a client that returns.
+    pub(super) fn identity(&self) -> [String; 2] {
+        [self.user.clone(), self.name.clone()]
+    }
+}
+
 /// The client takes part in roll calls until this is dropped.
 #[derive(Debug)]
 pub struct Listener {
@@ -82,6 +89,6 @@ impl Listener {
 
 impl Drop for Listener {
     fn drop(&mut self) {
-        self.roll_calls.remove_listener(self.id);
+        self.roll_calls.lock().leave(self.id, Instant::now());
     }
 }
