@@ -218,8 +218,9 @@ soak: ## run simulations, property tests, crash tests and fuzzing with new seeds
 	@scripts/setup system
 	@scripts/soak $(MINUTES)
 
-soak-clients: setup ## run the client libraries for 10 minutes while three nodes are killed and frozen in turn
+soak-clients: setup ## run the client libraries for 10 minutes while three nodes are killed and frozen in turn, then 100 rollouts
 	@scripts/clients soak 10
+	@scripts/clients rollouts 100
 
 year: setup ## run two sites and their edges for more than a year of accelerated time, which takes up to an hour
 	@e2e/interop/year/run
