@@ -14,7 +14,7 @@ use crate::{CommandResult, format};
 
 /// Show which running applications have accepted the values of a prefix, and which refuse them.
 ///
-/// Asks the bindings, live copies, `kvs env`, `kvs render` and KvsConfigMaps that follow keys at, above or below the prefix.
+/// Asks the subscribers, such as bindings and `kvs env`, that follow keys at, above or below the prefix.
 /// An edge answers once for each of its users. Other clients that wait for changes are listed as unknown.
 #[derive(Debug, Args)]
 #[command(after_help = "\

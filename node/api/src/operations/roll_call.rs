@@ -85,7 +85,9 @@ pub(crate) fn listen<'a>(
 pub(crate) async fn answer(context: &mut Context, answer: RollCallAnswer) -> Result<(), Error> {
     scopes::check_rights(&context.caller, &[Right::Read])?;
     let RollCallAnswer { call, mut instances } = answer;
-    instances.iter_mut().for_each(|instance| limit(instance, &context.caller));
+    for instance in &mut instances {
+        limit(instance, &context.caller);
+    }
     let own = user_of(&context.caller);
     let answer = match instances.as_slice() {
         [Instance { user: None, prefixes, .. }] if prefixes.is_empty() => {

@@ -218,7 +218,9 @@ impl Writer<'_> {
     }
 
     fn note_exceptions(&self, prefix: &str, deployment: &str, lines: &[String]) {
-        lines.iter().for_each(|line| output::notice(format_args!("{prefix}: {line}")));
+        for line in lines {
+            output::notice(format_args!("{prefix}: {line}"));
+        }
         if !lines.is_empty() {
             let see = self.instances_command(prefix);
             output::notice(format_args!("not all instances run {deployment}; see: {see}"));

@@ -178,7 +178,9 @@ impl RollCalls {
             }
             counting.marker = Some(Marker { call, position, until: now + ASKING_TIME });
             (counting.tally.uptime, counting.next_save) = (millis(uptime), now + SAVE_PAUSES[0]);
-            listeners.values().for_each(|inbox| counting.ask(inbox));
+            for inbox in listeners.values() {
+                counting.ask(inbox);
+            }
         }
     }
 

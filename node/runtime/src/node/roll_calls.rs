@@ -80,7 +80,7 @@ pub(super) async fn maintain(node: Arc<Node>) {
         let unsaved = calls.take_unsaved();
         let tallies = unsaved.iter().flatten();
         let writes = tallies.filter_map(|(call, tally)| write(call.tally_record(me).ok()?, tally));
-        node.share(Vec::from_iter(writes)).await;
+        node.share(writes.collect::<Vec<_>>()).await;
         tokio::select! {
             _ = arrivals.changed() => {}
             () = tokio::time::sleep(CHECK_INTERVAL), if unsaved.is_some() => {}

@@ -27,7 +27,9 @@ impl AccessChanges {
             let mut cursor = store.scan(Column::Data, &start, &end);
             while let Some((row_key, value)) = cursor.next()? {
                 // Damage is reported to the requests that depend on the row.
-                super::head_of(row_key, value).iter().for_each(|head| changes.note(head));
+                if let Ok(head) = super::head_of(row_key, value) {
+                    changes.note(&head);
+                }
             }
         }
         Ok(changes)

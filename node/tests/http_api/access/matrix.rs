@@ -56,7 +56,6 @@ fn example(route: &Route, token: &str, is_member: bool) -> Example {
         "list_deployments" | "read_deployment" | "release_prefix" | "read_delivery" => {
             (nothing(), 200)
         }
-        "start_roll_call" => (("", "{}".to_owned()), 201),
         "read_roll_call" => (("?id=c-1", String::new()), 404),
         "answer_roll_call" => (
             ("", r#"{"instances":[{"name":"a","prefixes":["home"],"state":"failed"}]}"#.to_owned()),
@@ -109,7 +108,7 @@ fn example(route: &Route, token: &str, is_member: bool) -> Example {
         "cluster_mode" => (("", r#"{"mode":"normal"}"#.to_owned()), 200),
         "create_user" | "create_group" => (("", r#"{"name":"new"}"#.to_owned()), 201),
         "update_user" | "update_group" => (("", r#"{"scopes":["read"]}"#.to_owned()), 200),
-        "create_token" | "rotate_token_keys" => (("", "{}".to_owned()), 201),
+        "create_token" | "rotate_token_keys" | "start_roll_call" => (("", "{}".to_owned()), 201),
         "explain" => (("?key=home/x&action=read", String::new()), 200),
         other => panic!("the route {other} has no example here: say how it is called rightly"),
     };

@@ -31,7 +31,7 @@ struct World {
     outages: Vec<Range<i64>>,
 }
 
-fn process(name: impl ToString, life: Range<i64>) -> Process {
+fn process(name: impl std::fmt::Display, life: Range<i64>) -> Process {
     let phase = (InstanceState::Running, EVER);
     Process { user: "shop", name: name.to_string(), life, phase, freezes: EVER.end }
 }
@@ -98,10 +98,10 @@ impl World {
             match state {
                 _ if now >= it.freezes => all.silent += 1,
                 InstanceState::Running => {
-                    (all.running, all.old_running) = (all.running + 1, all.old_running + is_old)
+                    (all.running, all.old_running) = (all.running + 1, all.old_running + is_old);
                 }
                 InstanceState::Busy => {
-                    (all.busy, all.old_busy) = (all.busy + 1, all.old_busy + is_old)
+                    (all.busy, all.old_busy) = (all.busy + 1, all.old_busy + is_old);
                 }
                 InstanceState::Refusing => all.refusing += 1,
                 _ => all.unknown += 1,

@@ -137,7 +137,7 @@ mod tests {
         Call { prefixes: vec!["shop/main".to_owned()], min_uptime, ..Call::default() }
     }
 
-    fn instance(name: impl ToString, prefix: &str, state: InstanceState) -> Instance {
+    fn instance(name: impl std::fmt::Display, prefix: &str, state: InstanceState) -> Instance {
         let prefixes = vec!["other".to_owned(), prefix.to_owned()];
         Instance { name: name.to_string(), prefixes, state, uptime: 30, ..Instance::default() }
     }
