@@ -21,7 +21,7 @@ from cluster import eventually
 from fleet import Application, Fleet, Rollout, Team, clock, run_fleet
 from library import DRIVERS
 
-PASSED, NO_VERDICT, UNDONE = 0, 5, 6
+PASSED, REFUSED, NO_NODE, NO_VERDICT, UNDONE = 0, 1, 3, 5, 6
 # A good rollout takes more than a minute, so this many run at a time.
 TEAMS = 12
 # Seconds from the delivery of a bad deployment to its undo.
@@ -33,6 +33,7 @@ GOOD_OPTIONS += ["--allow-unreachable-sites"]
 OUTAGES, LONG_OUTAGE = (0, 10), 45
 # Missing instances count only once all nodes have run for 30 seconds, so some pauses must be longer than that.
 PAUSES, QUIET_PAUSES = (2, 15), (40, 60)
+REPETITIONS = 5
 FIRST_RELEASE = "first"
 
 
@@ -126,20 +127,27 @@ def disturb(fleet: Fleet, seed: int, stop: threading.Event) -> int:
     return kills
 
 
+def apply_until_written(team: Team, release: str, options: list[str], outcomes: Counter[str]) -> Rollout:
+    """A command gives up if its node dies during the plan, or if it cannot count the instances. That proves nothing."""
+    for _ in range(REPETITIONS):
+        rollout = team.apply(release, *options)
+        if rollout.code not in (REFUSED, NO_NODE, NO_VERDICT) or rollout.time_of("written") is not None:
+            return rollout
+        outcomes["repeated"] += 1
+        report(f"{release} of {team.name} was not written, and is repeated\n{rollout}")
+        time.sleep(2)
+    return team.apply(release, *options)
+
+
 def deploy_good(team: Team, numbers: Iterator[int], options: list[str]) -> Counter[str]:
-    outcomes, attempts = Counter[str](), itertools.count()
+    outcomes = Counter[str]()
     for number in numbers:
-        # A command that could not count the instances has deployed nothing, and so proves nothing.
-        while True:
-            release = f"release {number}.{next(attempts)}"
-            rollout = team.apply(release, *options)
-            if rollout.code != NO_VERDICT or rollout.time_of("written") is not None:
-                break
-            outcomes["repeated"] += 1
+        release = f"release {number}"
+        rollout = apply_until_written(team, release, options, outcomes)
         behind = [application for application in team.applications if application.release() != release]
         if rollout.code == PASSED and not behind:
             outcomes["passed"] += 1
-        elif rollout.code == NO_VERDICT:
+        elif rollout.code == NO_VERDICT and rollout.time_of("written") is not None:
             outcomes["no verdict"] += 1
         else:
             outcomes["failed"] += 1
