@@ -35,7 +35,7 @@ const RETURN_TIME: Duration = Duration::from_secs(2);
 /// This outlasts the longest pause that Kubernetes makes before it restarts a container.
 const FAILED_START_LIFETIME: Duration = Duration::from_mins(10);
 /// The pause before a tally is saved. It doubles up to the second one, so that quick answers give a quick result.
-const SAVE_PAUSES: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(2)];
+const SAVE_PAUSES: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(1)];
 
 #[derive(Debug)]
 pub struct RollCalls {
