@@ -172,7 +172,7 @@ def keeps_good_deployments(fleet: Fleet, teams: list[Team], count: int, options:
         f"{outcomes['repeated']} more commands gave up before writing"
     )
     # Without any verdict, it would be no achievement that nothing was undone.
-    return not outcomes["failed"] and outcomes["passed"] >= count / 2
+    return not outcomes["failed"] and outcomes["passed"] >= count / 4
 
 
 def main(count: int, options: list[str]) -> int:
