@@ -19,6 +19,7 @@ mod delivery;
 mod exit;
 mod git;
 mod instance_check;
+mod instance_report;
 mod interruption;
 mod layers;
 mod lookup;

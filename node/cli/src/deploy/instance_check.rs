@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
-use kvs_client::full::{Delivery, InstanceNeed, RollCall, RollCallRequest};
+use kvs_client::full::{InstanceNeed, RollCall, RollCallRequest};
 use kvs_system::text::escaped;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -12,15 +12,11 @@ use super::exit;
 use super::target::Stage;
 use super::verdict::{self, Judge, Limits, MIN_AGE, Needs, Verdict};
 use super::writer::Writer;
-use crate::format::{counted, shell_word};
-use crate::instances::roll_call::{self, PATIENCE, Unheld, lacking_nodes, objections, objects};
+use crate::instances::roll_call::{self, PATIENCE, Unheld, lacking_nodes};
 use crate::{CommandResult, Failure, output};
 
 /// Between the roll calls before a write.
 const SURVEY_PAUSE: Duration = Duration::from_secs(2);
-/// How long a command without a check waits for instances that are busy or silent.
-const BRIEF_PATIENCE: Duration = Duration::from_secs(3);
-const BRIEF_PAUSE: Duration = Duration::from_millis(300);
 
 #[derive(Debug)]
 pub(super) struct InstanceCheck<'a> {
@@ -174,61 +170,6 @@ impl Writer<'_> {
             Ok(_) | Err(Unheld::Failed(_)) => Ok(()),
             Err(lasting) => Err(cannot_check(&stage.prefix, &lasting)),
         }
-    }
-
-    /// Names the instances that refuse the current deployment, for a command that has no built-in check. Scripts read neither
-    /// that nor its failure, so both go to standard error.
-    pub(super) async fn report_refusals(&self, delivery: &Delivery) {
-        let Some(current) = delivery.deployment.as_ref().filter(|it| it.current) else { return };
-        let (prefix, id, began) = (&current.prefix, &current.id, Instant::now());
-        let (request, mut found) = (RollCallRequest::default(), RollCall::default());
-        let busy = |found: &RollCall| found.users.values().map(|user| user.busy).sum::<u64>();
-        while let Some(left) = BRIEF_PATIENCE.checked_sub(began.elapsed()) {
-            match roll_call::hold(self.client, prefix, &request, left.max(BRIEF_PAUSE * 3), |_| {
-                false
-            })
-            .await
-            {
-                Ok(later) => found = later,
-                Err(Unheld::OldNode | Unheld::Denied(_)) => return,
-                Err(failure) => {
-                    return output::notice(format_args!(
-                        "cannot ask the instances of {prefix}: {failure}"
-                    ));
-                }
-            }
-            if busy(&found) == 0 {
-                break;
-            }
-            sleep(BRIEF_PAUSE).await;
-        }
-        let age =
-            Duration::from_millis(delivery.now.saturating_sub(current.timestamp)) + began.elapsed();
-        let all = found
-            .users
-            .iter()
-            .flat_map(|(user, all)| all.instances.iter().map(move |it| (user, it)));
-        let mut lines = objections(all.filter(|(_, instance)| objects(instance, age)));
-        lines.extend(
-            (busy(&found) > 0).then(|| {
-                format!("still busy with the values: {}", counted(busy(&found), "instance"))
-            }),
-        );
-        self.note_exceptions(prefix, id, &lines);
-    }
-
-    fn note_exceptions(&self, prefix: &str, deployment: &str, lines: &[String]) {
-        for line in lines {
-            output::notice(format_args!("{prefix}: {line}"));
-        }
-        if !lines.is_empty() {
-            let see = self.instances_command(prefix);
-            output::notice(format_args!("not all instances run {deployment}; see: {see}"));
-        }
-    }
-
-    pub(super) fn instances_command(&self, prefix: &str) -> String {
-        format!("kvs instances {}{}", shell_word(prefix), self.remote.to_options())
     }
 
     /// Repeats a roll call until enough nodes respond.
