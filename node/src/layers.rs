@@ -107,6 +107,21 @@ fn operations_know_nothing_of_http() {
     assert_eq!(found, ["http", "axum", "headers"]);
 }
 
+/// The operator takes these steps too, and its readers have neither a terminal nor flags.
+#[test]
+fn the_steps_of_a_deployment_leave_their_words_to_a_reporter() {
+    let steps = "access commits delivery layers older_nodes plan reader refusals review rollout run settings \
+                 source stage unattended unmatched violations writer";
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("cli/src/deploy");
+    for name in steps.split_whitespace() {
+        let code = code(&fs::read_to_string(folder.join(format!("{name}.rs"))).unwrap());
+        let mut words = code.split(|c: char| !c.is_alphanumeric() && c != '_');
+        let found =
+            words.find(|word| ["output", "Remote", "Failure", "CommandResult"].contains(word));
+        assert_eq!(found, None, "{name}.rs");
+    }
+}
+
 #[test]
 fn what_a_file_uses_is_found() {
     let text =

@@ -7,8 +7,9 @@
 //! 3. `schedule` decides what each stage needs. `rollout` writes the `stage`, waits for its `delivery`, runs the `check`, and
 //!    undoes all stages if that fails. A check is a `script`, an `instance_check` with its `verdict`, or both.
 //!
-//! `records` has `kvs deployment`, and `revert` what that shares with `kvs rollback`. [`unattended`] takes the same steps for the
-//! operator.
+//! `records` has `kvs deployment`, and `revert` what that shares with `kvs rollback`. `run` is the sequence of steps 2 and 3,
+//! which [`unattended`] takes for the operator too. These steps print no notice or failure: they pass diagnostics to a `reporter`,
+//! or return them.
 
 mod access;
 mod changes;
@@ -34,9 +35,11 @@ mod progress;
 mod reader;
 mod records;
 mod refusals;
+mod reporter;
 mod revert;
 mod review;
 mod rollout;
+mod run;
 mod schedule;
 mod script;
 mod secrets;
@@ -60,7 +63,7 @@ use kvs_system::config::Environment;
 
 pub(crate) use self::access::{CONCURRENCY, by_mode};
 pub(crate) use self::changes::{KeyChange, RevealOptions, ShowSecrets};
-use self::check::CheckOptions;
+use self::check::{Check, CheckOptions};
 pub(crate) use self::delivery::WaitOptions;
 use self::git::Git;
 use self::interruption::Interruption;
@@ -68,9 +71,10 @@ pub(crate) use self::lookup::is_id;
 use self::plan_output::Form;
 pub use self::records::Deployments;
 use self::refusals::Allowed;
+pub(crate) use self::reporter::Reporter;
 pub(crate) use self::revert::Revert;
 use self::review::{Origin, Review};
-use self::rollout::Rollout;
+use self::run::{Run, Supervisor};
 use self::source::{Purpose, SourceOptions};
 use self::state::Caller;
 pub(crate) use self::state::values;
@@ -78,6 +82,7 @@ use self::target::Target;
 pub(crate) use self::target::{below, name_below, parse_prefix};
 pub(crate) use self::writer::Writer;
 pub use self::writer::new_id;
+use crate::fault::Fault;
 use crate::remote::Remote;
 use crate::{CommandResult, Failure, output, terminal};
 
@@ -184,34 +189,37 @@ impl Plan {
         let (Some(folder), common) = (&self.folder, &self.common) else {
             return output::bytes(manifest::SCHEMA.as_bytes());
         };
+        let reporter = &Reporter::of_command(&common.remote);
         if self.offline {
-            let (target, _) = common.read(folder, Purpose::Validation, self.skip_secrets)?;
-            return offline::run(
-                &target,
-                common.allowed,
-                common.reveal.reveal(),
-                common.remote.json,
-            );
+            let (target, _) =
+                common.read(folder, Purpose::Validation, self.skip_secrets, reporter)?;
+            return offline::run(&target, common.allowed, common.reveal.reveal(), reporter);
         }
-        let (result, notices) =
-            output::with_notices(Box::pin(self.compare(folder, environment))).await;
+        let result = Box::pin(self.compare(folder, environment, reporter)).await;
         if self.markdown {
-            output::even_if_closed(output::bytes(markdown::ending(&result, &notices).as_bytes()))?;
+            output::even_if_closed(output::bytes(
+                markdown::ending(&result, &reporter.notices()).as_bytes(),
+            ))?;
         }
         result
     }
 
-    async fn compare(&self, folder: &Path, environment: &Environment) -> CommandResult {
+    async fn compare(
+        &self,
+        folder: &Path,
+        environment: &Environment,
+        reporter: &Reporter,
+    ) -> CommandResult {
         let purpose = if self.out.is_some() { Purpose::PlanFile } else { Purpose::Deployment };
-        let (target, origin) = self.common.read(folder, purpose, self.skip_secrets)?;
+        let (target, origin) = self.common.read(folder, purpose, self.skip_secrets, reporter)?;
         let client = self.common.remote.fixed_client(environment).await?;
-        let review = self.common.review(&client, (&target, &origin), None).await?;
+        let review = self.common.review(&client, (&target, &origin), None, reporter).await?;
         let states = review.read_states().await?;
         let plans = review.plans(&states).await;
         self.common
             .print(&client, &plans, if self.markdown { Form::Markdown } else { Form::Text })
             .await?;
-        review.approve(&plans, None).await?;
+        review::refuse(review.reasons(&plans, None).await?, "This plan cannot be applied.")?;
         if let Some(file) = &self.out {
             plan_file::write(file, &review, &plans).await?;
         }
@@ -223,37 +231,54 @@ impl Plan {
 impl Apply {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let (script, remote) = (self.check.script()?, &self.common.remote);
-        let (target, origin) = self.common.read(&self.folder, Purpose::Deployment, false)?;
+        let reporter = &Reporter::of_command(remote);
+        let (target, origin) =
+            self.common.read(&self.folder, Purpose::Deployment, false, reporter)?;
         let check = self.check.check(script, &target, self.wait)?;
         let message = self.message.as_deref().or(target.subject.as_deref()).unwrap_or_default();
-        let client = remote.fixed_client(environment).await?;
-        let review = self.common.review(&client, (&target, &origin), Some(message)).await?;
-        let states = review.read_states().await?;
-        let plans = &review.plans(&states).await;
-        self.common.print(&client, plans, Form::Text).await?;
-        review.approve(plans, check.as_ref().zip(Some(self.wait.timeout.into()))).await?;
-        if !plans.iter().all(plan::Plan::is_empty) {
-            terminal::confirm(self.yes, "Apply?")?;
-        } else if plans.iter().any(|plan| check::resumes(check.as_ref(), plan)) {
-            terminal::confirm(
-                self.yes,
-                "Repeat the unfinished check, and undo its rollout if it fails?",
-            )?;
-        }
-        let writer = Writer { client: &client, remote, options: self.wait };
-        let (commit, check) = (target.commit.as_deref(), check.as_ref());
-        Interruption::during(async |interruption| {
-            Box::pin(Rollout { writer, plans, message, commit, check, interruption }.run()).await
-        })
-        .await?;
-        if self.yes {
-            for plan in review.stages_to_record(plans).await? {
-                if let Some(kind) = review.kind_of_record(plan) {
-                    writer.record_commit((plan, kind), message, commit).await?;
-                }
-            }
-        }
-        Ok(())
+        let (client, check) = (&remote.fixed_client(environment).await?, check.as_ref());
+        let review =
+            self.common.review(client, (&target, &origin), Some(message), reporter).await?;
+        let writer = Writer { client, reporter, options: self.wait };
+        let run = Run { review, writer, check, records_commit: self.yes };
+        Box::pin(run.apply(&mut Person { command: &self, client, check })).await
+    }
+}
+
+/// Whoever runs `kvs apply`.
+struct Person<'a> {
+    command: &'a Apply,
+    client: &'a Client,
+    check: Option<&'a Check>,
+}
+
+impl Supervisor for Person<'_> {
+    type Stop = Failure;
+
+    async fn inspect(&mut self, plans: &[plan::Plan<'_>]) -> CommandResult {
+        self.command.common.print(self.client, plans, Form::Text).await
+    }
+
+    fn refusal(reasons: Fault) -> Failure {
+        reasons.into()
+    }
+
+    fn confirm(&self, plans: &[plan::Plan<'_>]) -> CommandResult {
+        let question = if !plans.iter().all(plan::Plan::is_empty) {
+            "Apply?"
+        } else if plans.iter().any(|plan| check::resumes(self.check, plan)) {
+            "Repeat the unfinished check, and undo its rollout if it fails?"
+        } else {
+            return Ok(());
+        };
+        terminal::confirm(self.command.yes, question)
+    }
+
+    async fn watch(
+        &self,
+        rollout: impl AsyncFnOnce(Interruption) -> Result<(), Fault>,
+    ) -> CommandResult {
+        Interruption::during(rollout).await
     }
 }
 
@@ -263,10 +288,14 @@ impl Common {
         path: &Path,
         purpose: Purpose,
         skips_secrets: bool,
+        reporter: &Reporter,
     ) -> Result<(Target, Origin), Failure> {
         if !plan_file::is_at(path) {
             let git = Git::find(path);
-            return Ok((self.source.read(path, &git, purpose, skips_secrets)?, Origin::Files(git)));
+            return Ok((
+                self.source.read(path, &git, purpose, skips_secrets, reporter)?,
+                Origin::Files(git),
+            ));
         }
         if self.source.is_given() || skips_secrets {
             return Err(Failure::usage(
@@ -282,16 +311,18 @@ impl Common {
         client: &'a Client,
         (target, origin): (&'a Target, &'a Origin),
         message: Option<&'a str>,
+        reporter: &'a Reporter,
     ) -> Result<Review<'a>, Failure> {
         let caller = Caller::read(client).await?;
         Ok(Review {
             client,
-            remote: &self.remote,
+            reporter,
             target,
             origin,
             caller,
             allowed: self.allowed,
             message,
+            shows_plan: true,
         })
     }
 

@@ -7,9 +7,11 @@ use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use kvs_client::{ClientError, ErrorCode, OUTCOME_UNKNOWN, Problem, UNAVAILABLE};
+use kvs_formats::diagnostic::{Diagnostic, Remedy};
 use kvs_system::config::{Environment, LoadError};
 use kvs_types::causes::with_root_cause;
 
+use crate::fault::Fault;
 use crate::local_nodes::{self, LocalNodes};
 
 pub(crate) const FAILED: u8 = 1;
@@ -20,7 +22,7 @@ pub(crate) const NOT_RUNNING: u8 = 3;
 const INVALID_CONFIGURATION: u8 = 64;
 
 /// The node gives no advice, since it does not know its caller: an edge, for example, needs a new invitation.
-const EXPIRED_TOKEN_HINT: &str = "; if this store issued it, `kvs token create` on a node's machine makes a new one, with \
+const EXPIRED_TOKEN_HINT: &str = "if this store issued it, `kvs token create` on a node's machine makes a new one, with \
                                   `--root` or `--user NAME`";
 
 /// Whether the client adds advice of its own to a rejection of its token. A command has only one token.
@@ -112,33 +114,36 @@ impl<E: Error + 'static> From<E> for Failure {
         }
         let reason = with_root_cause(error);
         if let Some(error) = error.downcast_ref::<ClientError>() {
-            return of_request(reason, error);
+            return of_request(reason, error).into();
         }
         let is_configuration = error.is::<LoadError>();
         Self::with_code(reason, if is_configuration { INVALID_CONFIGURATION } else { FAILED })
     }
 }
 
-fn of_request(reason: String, error: &ClientError) -> Failure {
+pub(crate) fn of_request(reason: String, error: &ClientError) -> Fault {
     let hint = match error {
         ClientError::UnexpectedAnswer { status: 202, detail, .. } => {
-            return Failure::new(format!("202 Accepted: {detail}"));
+            return Fault::new(format!("202 Accepted: {detail}"));
         }
         ClientError::Problem(problem) if problem.kind == UNAVAILABLE => {
-            return Failure::not_running(&problem.detail);
+            return Fault::with_code(problem.detail.as_str(), NOT_RUNNING);
         }
         ClientError::Problem(problem) if problem.kind == OUTCOME_UNKNOWN => {
-            return Failure::not_running(reason);
+            return Fault::with_code(reason, NOT_RUNNING);
         }
         error if let Some(fault) = error.tls_fault() => {
-            let remedy = fault.remedy("--ca or KVS_CA");
-            return Failure::not_running(format!("{error}; {remedy}"));
+            let remedy = Remedy::of_command(fault.remedy("--ca or KVS_CA"));
+            return Fault::with_code(
+                Diagnostic::new(error.to_string()).with_remedy(remedy),
+                NOT_RUNNING,
+            );
         }
         error if error.proxy().is_some() => {
-            "; check that proxy, or list the node in NO_PROXY".to_owned()
+            "check that proxy, or list the node in NO_PROXY".to_owned()
         }
         ClientError::Connect { .. } => {
-            "; is a node running there? `kvs status` shows yours, `kvs start` starts one".to_owned()
+            "is a node running there? `kvs status` shows yours, `kvs start` starts one".to_owned()
         }
         error if error.status() == Some(401) && HAS_TOKEN_ADVICE.load(Ordering::Relaxed) => {
             String::new()
@@ -146,16 +151,20 @@ fn of_request(reason: String, error: &ClientError) -> Failure {
         error if error.code() == Some(ErrorCode::TokenExpired) => EXPIRED_TOKEN_HINT.to_owned(),
         error if error.status() == Some(401) => credentials_hint(),
         error if error.code() == Some(ErrorCode::SessionBehind) => {
-            "; to accept earlier data, remove ~/.kvs/sessions".to_owned()
+            "to accept earlier data, remove ~/.kvs/sessions".to_owned()
         }
         ClientError::Problem(problem) if is_unknown_request(problem) => {
-            "; the node may run an earlier release, which lacks this feature".to_owned()
+            "the node may run an earlier release, which lacks this feature".to_owned()
         }
         _ => String::new(),
     };
     // Scripts must not take a node that did not answer for a key that is missing.
     let unanswered = matches!(error, ClientError::Connect { .. } | ClientError::Interrupted { .. });
-    Failure::with_code(reason + &hint, if unanswered { NOT_RUNNING } else { FAILED })
+    let remedy = (!hint.is_empty()).then_some(Remedy::OfCommand(hint));
+    Fault::with_code(
+        Diagnostic::new(reason).with_remedy(remedy),
+        if unanswered { NOT_RUNNING } else { FAILED },
+    )
 }
 
 /// Whether the node lacks a route or a parameter that this program uses. Released nodes give an unknown name the same
@@ -172,15 +181,15 @@ pub(crate) fn is_unknown_request(problem: &Problem) -> bool {
 fn credentials_hint() -> String {
     match LocalNodes::find(&Environment::read()).choices().as_slice() {
         [] if local_nodes::has_service() => {
-            "; the service on this machine needs no token from root: try it with sudo".to_owned()
+            "the service on this machine needs no token from root: try it with sudo".to_owned()
         }
         [] => {
-            "; to create a token, run `kvs token create --root` on the node's machine or in its pod"
+            "to create a token, run `kvs token create --root` on the node's machine or in its pod"
                 .to_owned()
         }
         nodes => {
             let options = local_nodes::options(nodes);
-            format!("; your own nodes on this machine need no token: {options}")
+            format!("your own nodes on this machine need no token: {options}")
         }
     }
 }

@@ -7,6 +7,7 @@ mod blocking;
 pub mod difference;
 mod exposure;
 pub mod failure;
+mod fault;
 pub mod format;
 mod hidden;
 mod id_prefix;

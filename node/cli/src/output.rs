@@ -1,6 +1,5 @@
 //! Standard output: lines and tables for people, one JSON object a line for programs.
 
-use std::cell::RefCell;
 use std::fmt;
 use std::io::{self, IsTerminal as _, Write as _};
 
@@ -84,17 +83,7 @@ pub fn even_if_closed(printed: CommandResult) -> CommandResult {
 
 /// Prints a message to standard error, if that is open.
 pub fn notice(text: impl fmt::Display) {
-    let _uncollected = NOTICES.try_with(|notices| notices.borrow_mut().push(text.to_string()));
     let _ = writeln!(io::stderr().lock(), "kvs: {}", inert(&text.to_string()));
-}
-
-tokio::task_local! {
-    static NOTICES: RefCell<Vec<String>>;
-}
-
-/// Also returns the notices that the work prints, for readers who do not see standard error.
-pub(crate) async fn with_notices<T>(work: impl Future<Output = T>) -> (T, Vec<String>) {
-    NOTICES.scope(RefCell::default(), async { (work.await, NOTICES.with(RefCell::take)) }).await
 }
 
 /// Rows of text in aligned columns.

@@ -13,7 +13,7 @@ use kvs_system::config::Environment;
 use kvs_system::text::escaped;
 
 use crate::acks::AckOptions;
-use crate::deploy::{self, RevealOptions, Revert, WaitOptions, Writer};
+use crate::deploy::{self, Reporter, RevealOptions, Revert, WaitOptions, Writer};
 use crate::format::{self, counted, shell_word};
 use crate::past::{self, Time};
 use crate::remote::Remote;
@@ -208,7 +208,8 @@ impl Rollback {
         time_error: &str,
     ) -> CommandResult {
         let DeploymentOptions { message, reveal, wait } = &self.deployment;
-        let writer = Writer { client, remote: &self.remote, options: *wait };
+        let reporter = &Reporter::of_command(&self.remote);
+        let writer = Writer { client, reporter, options: *wait };
         let deployment = if id.starts_with("d-") {
             writer.find(self.path(), Some(id)).await?
         } else {

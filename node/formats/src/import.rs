@@ -6,16 +6,23 @@ mod keys;
 pub mod layers;
 mod record;
 mod records;
+mod released;
 mod repeats;
 mod steps;
 
 #[cfg(test)]
 pub use self::formats::read_document;
 pub use self::formats::{
-    Content, Decimal, Entries, Entry, Format, Found, Interrupted, Options, Position, Syntax,
-    check_checkout, is_empty_yaml, members, old_boolean, quoted, repeated_name, sops,
+    Content, Decimal, Entry, Format, Interrupted, Options, Position, Syntax, is_empty_yaml,
+    members, old_boolean, quoted, sops,
 };
+#[doc(hidden)]
+pub use self::formats::{Item, checkout_fault, first_repeated_name};
 pub use self::keys::{Keys, Rename};
 pub use self::record::{Effect, Expiry, Record, on_one_line};
+pub use self::released::{
+    Entries, Found, Step, check_checkout, place, read, read_below, repeated_name, steps,
+};
 pub use self::repeats::Repeats;
-pub use self::steps::{Step, place, read, read_below, steps};
+#[doc(hidden)]
+pub use self::steps::{KeyWrite, Writes, write_of, writes};

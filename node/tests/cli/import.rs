@@ -179,7 +179,7 @@ fn an_ambiguous_number_in_a_table_is_not_guessed() {
     let node = OneNode::new();
     node.machine.file("a.csv", "key;value\nlimit;1.200\n");
     let refused = node.kvs(["import", "a.csv"]).assert().code(1);
-    assert!(stderr(&refused).contains("line 2, column 2: 1.200 is ambiguous"), "{refused}");
+    assert!(stderr(&refused).contains("line 2, column 2: the number is ambiguous"), "{refused}");
     node.run(["import", "a.csv", "--decimal", "comma"]);
     assert_eq!(node.run(["get", "limit"]), "1200\n");
 }

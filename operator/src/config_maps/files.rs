@@ -26,17 +26,6 @@ use crate::context::Context;
 const REMEMBERED: Duration = Duration::from_mins(1);
 /// The bytes of a message. An event can have no more.
 const MAX_MESSAGE: usize = 1_000;
-/// The advice of `kvs apply`, and the same for a `KvsConfigMap`.
-const ADVICE: [(&str, &str); 8] = [
-    ("add --allow-mass-delete", "set spec.apply.allowMassDelete"),
-    ("add --allow-wider-access", "set spec.apply.allowWiderAccess"),
-    ("with --stage", "in spec.apply.stage"),
-    ("--parse converts", "`merge: true` in kvs-apply.yaml converts"),
-    ("; pass --follow-links to read it", ""),
-    ("; is a node running there? `kvs status` shows yours, `kvs start` starts one", ""),
-    ("the --timeout of ", ""),
-    ("run the command again", "the operator continues"),
-];
 
 pub(super) struct Applier {
     workers: Arc<Semaphore>,
@@ -175,9 +164,7 @@ fn request(map: &KvsConfigMap, is_writer: bool) -> Request {
 
 /// A text of `kvs apply` as one line of a status.
 fn message(text: &str) -> String {
-    let mut line = ADVICE
-        .iter()
-        .fold(text.replace('\n', "; "), |line, (flag, field)| line.replace(flag, field));
+    let mut line = text.replace('\n', "; ");
     if line.len() > MAX_MESSAGE {
         line.truncate(line.floor_char_boundary(MAX_MESSAGE));
         line.push('…');
@@ -189,29 +176,12 @@ fn message(text: &str) -> String {
 mod tests {
     use super::*;
 
-    /// Otherwise a reworded message would silently advise a flag that a `KvsConfigMap` does not have.
     #[test]
-    fn the_command_line_gives_each_advice_that_is_replaced() {
-        let sources = concat!(
-            include_str!("../../../node/cli/src/deploy/access.rs"),
-            include_str!("../../../node/cli/src/deploy/manifest/stages.rs"),
-            include_str!("../../../node/cli/src/deploy/refusals.rs"),
-            include_str!("../../../node/cli/src/deploy/stage.rs"),
-            include_str!("../../../node/cli/src/failure.rs"),
-            include_str!("../../../node/cli/src/import/boundary.rs"),
-            include_str!("../../../node/cli/src/import/caveat.rs"),
+    fn a_message_is_one_line_that_fits_an_event() {
+        assert_eq!(
+            message("a is invalid\nNothing was changed."),
+            "a is invalid; Nothing was changed."
         );
-        for (advice, _) in ADVICE {
-            assert!(sources.contains(advice), "{advice}");
-        }
-    }
-
-    #[test]
-    fn a_message_is_one_line_that_names_fields_and_fits_an_event() {
-        let text = "3 of 4 keys would be deleted; add --allow-mass-delete\nNothing was changed.";
-        let line =
-            "3 of 4 keys would be deleted; set spec.apply.allowMassDelete; Nothing was changed.";
-        assert_eq!(message(text), line);
         assert_eq!(message(&"é".repeat(MAX_MESSAGE)), "é".repeat(MAX_MESSAGE / 2) + "…");
     }
 }

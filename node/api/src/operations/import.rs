@@ -6,7 +6,10 @@ use std::io::Cursor;
 use bytes::Bytes;
 use kvs_client::{BatchItem, JSON_CONTENT_TYPE, ParsedFile, Value};
 use kvs_core::UnixMillis;
-use kvs_formats::import::{self, Effect, Expiry, Format, Keys, Options, Record, Repeats, Step};
+use kvs_formats::diagnostic::{Audience, Diagnostic};
+use kvs_formats::import::{
+    self, Effect, Expiry, Format, Item, KeyWrite, Keys, Options, Record, Repeats,
+};
 use kvs_system::data_dir::is_rescue_file;
 use kvs_system::text::{TextReader, is_gzip};
 
@@ -42,20 +45,22 @@ pub(crate) fn read(
     let mut items = Vec::new();
     let mut positions = HashMap::new();
     let (mut invalid, mut repeats) = (Vec::new(), Repeats::default());
-    let mut refuse = |reason: String| invalid.extend(repeats.add(&reason).then_some(reason));
+    let mut refuse = |reason: Diagnostic| {
+        invalid.extend(repeats.admits(&reason).then(|| reason.sentence(Audience::Import)));
+    };
     let mut left_out = BTreeMap::new();
     let mut leave_out = |kind: &str| *left_out.entry(kind.to_owned()).or_insert(0) += 1;
     let mut size = 0;
-    for step in import::read(format, text, options, keys) {
+    for step in import::writes(String::new(), format, text, options, keys) {
         match step {
-            Ok(Step::Write { record, .. })
+            Ok(Item::Entry(KeyWrite { record, .. }))
                 if record.effect != Effect::Write || is_rescue_file(name) =>
             {
                 let reason =
                     "this is a rescue file: use `kvs import`, which replaces no newer value";
                 return Err(Error::Content(reason.to_owned()));
             }
-            Ok(Step::Write { record, length, .. }) => {
+            Ok(Item::Entry(KeyWrite { record, length, .. })) => {
                 size += record.key.len() + length;
                 if size > limit {
                     return Err(Error::TooLarge { what: "result", limit });
@@ -78,11 +83,11 @@ pub(crate) fn read(
                     items.push(item);
                 }
             }
-            Ok(Step::LeftOut { kind, .. }) => leave_out(kind),
+            Ok(Item::LeftOut { kind, .. }) => leave_out(kind),
             // The caller sees all items before it writes them.
-            Ok(Step::Note(_)) => {}
-            Ok(Step::Invalid(reason)) => refuse(reason),
-            Err(interrupted) => refuse(interrupted.error.to_string()),
+            Ok(Item::Note(_)) => {}
+            Ok(Item::Invalid(reason)) => refuse(reason),
+            Err(interrupted) => refuse(interrupted.error.into()),
         }
     }
     invalid.extend(repeats.summary());

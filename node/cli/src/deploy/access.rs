@@ -6,28 +6,29 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use kvs_client::{
     ChangeOp, ChangesOptions, Client, ClientError, DeploymentChange, MAX_ATOMIC_KEYS, Value,
 };
+use kvs_formats::diagnostic::{Diagnostic, Remedy};
 use kvs_types::Mode;
 use kvs_types::metadata::{Class, Permission};
 
 use super::changes::KeyChange;
 use super::plan::Plan;
+use super::reporter::Reporter;
 use super::state::governing;
 use super::target::name_below;
 use crate::difference::Reveal;
 use crate::format::shell_word;
-use crate::output;
 
 /// The requests for metadata that are under way at a time.
 pub(crate) const CONCURRENCY: usize = 8;
 
 /// A reason for each key whose own mode grants more than the mode of the manifest above it, which then has no effect there.
-/// `options` are those of a suggested command.
 pub(super) async fn overrides(
     client: &Client,
     plan: &Plan<'_>,
-    options: &str,
-) -> Result<Vec<String>, ClientError> {
-    let reading = stream::iter(inheriting(plan)).map(|key| governing(client, key));
+    reporter: &Reporter,
+) -> Result<Vec<Diagnostic>, ClientError> {
+    let options = &reporter.options_without_token;
+    let reading = stream::iter(inheriting(plan, reporter)).map(|key| governing(client, key));
     let found: Vec<_> = reading.buffered(CONCURRENCY).try_collect().await?;
     let modes: BTreeMap<String, Mode> =
         found.into_iter().flatten().map(|found| (found.key, found.mode)).collect();
@@ -41,11 +42,11 @@ pub(super) async fn overrides(
             )
         })
     };
-    Ok(modes.iter().filter_map(reason).collect())
+    Ok(modes.iter().filter_map(reason).map(Diagnostic::new).collect())
 }
 
 /// The keys below the modes of the manifest. Each takes a request, so their number is limited, and changed ones come first.
-fn inheriting<'a>(plan: &Plan<'a>) -> Vec<&'a str> {
+fn inheriting<'a>(plan: &Plan<'a>, reporter: &Reporter) -> Vec<&'a str> {
     let stage = plan.stage;
     let changed: BTreeSet<&str> = plan.changes.iter().map(|change| change.key).collect();
     let unchanged = stage.values.keys().map(String::as_str).filter(|key| !changed.contains(key));
@@ -53,7 +54,7 @@ fn inheriting<'a>(plan: &Plan<'a>) -> Vec<&'a str> {
     keys.retain(|key| stage.mode_of(key).is_some_and(|(above, _)| above != *key));
     if keys.len() > MAX_ATOMIC_KEYS {
         keys.truncate(MAX_ATOMIC_KEYS);
-        output::notice(format_args!(
+        reporter.notice(format!(
             "only {MAX_ATOMIC_KEYS} keys of {}, beginning with the changed ones, were checked for wider modes of their own",
             plan.prefix()
         ));
@@ -65,16 +66,17 @@ fn inheriting<'a>(plan: &Plan<'a>) -> Vec<&'a str> {
 pub(super) async fn disclosures(
     client: &Client,
     plan: &Plan<'_>,
-) -> Result<Vec<String>, ClientError> {
+) -> Result<Vec<Diagnostic>, ClientError> {
     let mut reasons = Vec::new();
     for change in plan.modes.iter().filter(|change| change.adds_readers()) {
         let key = change.key;
         if plan.state.has_values_at(key) || had_values(client, plan.prefix(), key).await? {
-            reasons.push(format!(
+            let cause = format!(
                 "the mode {} lets more users read {key}, also its earlier and deleted values; remove old secrets with \
-                 `kvs erase`, and add --allow-wider-access",
+                 `kvs erase`",
                 change.after
-            ));
+            );
+            reasons.push(Diagnostic::new(cause).with_remedy(Remedy::AllowWiderAccess));
         }
     }
     Ok(reasons)
@@ -110,14 +112,15 @@ pub(super) fn renamed_secret(
 }
 
 /// Reports each mode that is meant for a group, while its key has none. Applications would silently lack those values.
-pub(super) fn note_missing_groups(plan: &Plan<'_>, options: &str) {
+pub(super) fn note_missing_groups(plan: &Plan<'_>, reporter: &Reporter) {
+    let options = &reporter.options_without_token;
     for (key, mode) in &plan.stage.modes {
         let reads = |class| mode.0.allows(class, Permission::Read);
         if reads(Class::Group)
             && !reads(Class::Others)
             && plan.state.modes.get(key).is_some_and(|it| !it.has_group)
         {
-            output::notice(format_args!(
+            reporter.notice(format!(
                 "{key} has no group, so only its owner and administrators can read it; run: kvs chown OWNER:GROUP {}{options}",
                 shell_word(key)
             ));

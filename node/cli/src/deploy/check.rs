@@ -12,6 +12,7 @@ use super::instance_check::InstanceCheck;
 use super::interruption::Interruption;
 use super::plan::Plan;
 use super::progress::with_heartbeat;
+use super::reporter::Reporter;
 use super::script::{DEPLOYMENT, PREFIX, ScriptCheck};
 use super::target::{Stage, Target};
 use super::verdict::{Limits, MIN_AGE};
@@ -120,6 +121,7 @@ impl Check {
         deployment: &Deployment,
         instances: Option<InstanceCheck<'_>>,
         interruption: &Interruption,
+        reporter: &Reporter,
     ) -> Result<(), Setback> {
         let ((ending, end), state, first) =
             (Interruption::manual(), RefCell::default(), RefCell::new(None));
@@ -142,7 +144,7 @@ impl Check {
             std::future::pending::<()>().await;
         };
         let describe = || Some(state.borrow().clone()).filter(|state: &String| !state.is_empty());
-        let both = with_heartbeat(&deployment.prefix, "the check", describe, async {
+        let both = with_heartbeat(reporter, &deployment.prefix, "the check", describe, async {
             tokio::join!(of_script, of_instances)
         });
         tokio::select! {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::reader::path_of;
 use super::{git, review};
-use crate::CommandResult;
+use crate::fault::Fault;
 use crate::import::folder::Patterns;
 
 const LINK: &str = "120000";
@@ -26,7 +26,7 @@ pub(super) fn require_complete<'a>(
     root: &Path,
     layers: impl Iterator<Item = &'a Path>,
     ignored: &Patterns,
-) -> CommandResult {
+) -> Result<(), Fault> {
     let mut paths: Vec<_> = layers.map(|layer| (layer, path_of(root, layer))).collect();
     let (mut visited, mut reasons) = (BTreeSet::new(), BTreeSet::new());
     while let Some((layer, path)) = paths.pop() {
@@ -51,7 +51,7 @@ pub(super) fn require_complete<'a>(
             }
         }
     }
-    review::refuse(reasons.into_iter().collect(), "The checkout is incomplete.")
+    review::refuse(Vec::from_iter(reasons), "The checkout is incomplete.")
 }
 
 /// The absolute paths to which the links in a folder lead.

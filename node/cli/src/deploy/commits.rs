@@ -8,7 +8,7 @@ use super::git::{self, Git, Order};
 use super::plan::Plan;
 use super::review::{Origin, Review};
 use super::{checkout, lookup};
-use crate::{Failure, output};
+use crate::fault::Fault;
 
 impl Review<'_> {
     /// Why the files, or the plan file, are too old for the stage with this index.
@@ -16,7 +16,7 @@ impl Review<'_> {
         &self,
         at: usize,
         plan: &Plan<'_>,
-    ) -> Result<Option<String>, Failure> {
+    ) -> Result<Option<String>, Fault> {
         match self.origin {
             Origin::PlanFile(basis) => {
                 Ok(basis.mismatch(at, plan, self.commit_to_follow(plan).await?.as_deref()))
@@ -26,7 +26,7 @@ impl Review<'_> {
                 let Some(deployed) = self.commit_to_follow(plan).await? else { return Ok(None) };
                 match git.order(plan.prefix(), &deployed, self.target.commit.as_deref()) {
                     Order::Follows => {}
-                    Order::Unknown(notice) => output::notice(notice),
+                    Order::Unknown(notice) => self.reporter.notice(notice),
                     Order::Refused(reason) => return Ok(Some(reason)),
                 }
                 Ok(None)
@@ -38,7 +38,7 @@ impl Review<'_> {
     pub(super) async fn stages_to_record<'p>(
         &self,
         plans: &'p [Plan<'p>],
-    ) -> Result<Vec<&'p Plan<'p>>, Failure> {
+    ) -> Result<Vec<&'p Plan<'p>>, Fault> {
         if let Origin::PlanFile(basis) = self.origin {
             let recording =
                 plans.iter().enumerate().filter(|(at, plan)| basis.records_commit(*at, plan));
@@ -74,13 +74,13 @@ impl Review<'_> {
         }
     }
 
-    async fn commit_if_unchanged(&self, plan: &Plan<'_>) -> Result<Option<String>, Failure> {
+    async fn commit_if_unchanged(&self, plan: &Plan<'_>) -> Result<Option<String>, Fault> {
         if plan.is_empty() { self.commit_to_follow(plan).await } else { Ok(None) }
     }
 
     /// Whether the commit changes nothing, but follows others that have changed the files. It is then usually a revert, and
     /// has to be recorded so that the job of the reverted commit is refused. Commits of other folders need no record.
-    async fn skips_commits(&self, plans: &[Plan<'_>]) -> Result<bool, Failure> {
+    async fn skips_commits(&self, plans: &[Plan<'_>]) -> Result<bool, Fault> {
         let (Origin::Files(git @ Git::WorkTree { folder, .. }), Some(commit)) =
             (self.origin, &self.target.commit)
         else {
@@ -91,7 +91,7 @@ impl Review<'_> {
             if let Order::Refused(reason) = git.order(plan.prefix(), &deployed, Some(commit))
                 && !self.allowed.any_commit
             {
-                output::notice(format_args!("this commit is not recorded: {reason}"));
+                self.reporter.notice(format!("this commit is not recorded: {reason}"));
                 return Ok(false);
             }
             if !git::has_changes_between(folder, &checkout::link_targets(folder), &deployed, commit)
@@ -103,10 +103,7 @@ impl Review<'_> {
     }
 
     /// The commit that was applied last and not undone. A rollback does not make the commits before that one new again.
-    pub(super) async fn commit_to_follow(
-        &self,
-        plan: &Plan<'_>,
-    ) -> Result<Option<String>, Failure> {
+    pub(super) async fn commit_to_follow(&self, plan: &Plan<'_>) -> Result<Option<String>, Fault> {
         let Some(current) = &plan.state.current else { return Ok(None) };
         let is_applied = current.kind() == DeploymentKind::Apply;
         let commits = current.commit.as_deref().zip(self.target.commit.as_deref());

@@ -11,7 +11,9 @@ use kvs_client::{Client, ClientError, ErrorClass, NodeDelivery};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::progress::with_heartbeat;
-use crate::Failure;
+use super::writer::Writer;
+use crate::failure::NOT_RUNNING;
+use crate::fault::Fault;
 use crate::format::counted;
 
 /// The pause between requests, which doubles up to the second one.
@@ -103,13 +105,13 @@ impl fmt::Display for Count {
 
 /// Asks until `is_done` holds or the time is over, and returns the last answer. The node may restart meanwhile.
 pub(super) async fn wait(
-    client: &Client,
+    Writer { client, reporter, .. }: Writer<'_>,
     (prefix, id): (&str, &str),
     timeout: kvs_config::Duration,
     is_done: impl Fn(&Delivery) -> bool,
-) -> Result<Delivery, Failure> {
+) -> Result<Delivery, Fault> {
     let asking = ask_until(client, (prefix, id), timeout, is_done);
-    Box::pin(with_heartbeat(prefix, "the wait for the delivery", || None, asking)).await
+    Box::pin(with_heartbeat(reporter, prefix, "the wait for the delivery", || None, asking)).await
 }
 
 async fn ask_until(
@@ -117,14 +119,15 @@ async fn ask_until(
     (prefix, id): (&str, &str),
     timeout: kvs_config::Duration,
     is_done: impl Fn(&Delivery) -> bool,
-) -> Result<Delivery, Failure> {
+) -> Result<Delivery, Fault> {
     let deadline = Instant::now() + Duration::from(timeout);
     let [mut pause, longest] = PAUSES;
     loop {
         let answer =
             timeout_at(deadline + LAST_REQUEST, client.full().delivery(prefix, Some(id), false))
                 .await;
-        let answer = answer.map_err(|_elapsed| Failure::not_running("the node does not answer"))?;
+        let answer =
+            answer.map_err(|_elapsed| Fault::with_code("the node does not answer", NOT_RUNNING))?;
         let is_open = |found: &Delivery| !is_done(found) && overtaking(found).is_none();
         let may_change = answer.as_ref().map_or_else(is_passing, is_open);
         if !may_change || Instant::now() >= deadline {

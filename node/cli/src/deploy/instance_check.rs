@@ -12,8 +12,8 @@ use super::exit;
 use super::target::Stage;
 use super::verdict::{self, Judge, Limits, MIN_AGE, Needs, Verdict};
 use super::writer::Writer;
+use crate::fault::Fault;
 use crate::instances::roll_call::{self, PATIENCE, Unheld, lacking_nodes};
-use crate::{CommandResult, Failure, output};
 
 /// Between the roll calls before a write.
 const SURVEY_PAUSE: Duration = Duration::from_secs(2);
@@ -59,7 +59,7 @@ impl<'a> InstanceCheck<'a> {
         stage: &'a Stage,
         limits: Limits,
         values: Values,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, Fault> {
         let (prefix, origin, mut patience) = (stage.prefix.as_str(), Instant::now(), None);
         loop {
             let (start, deadline) = (Instant::now(), patience.unwrap_or(origin) + limits.timeout);
@@ -70,13 +70,13 @@ impl<'a> InstanceCheck<'a> {
                 Values::New(in_use) => match judge.awaited(&found, in_use + origin.elapsed()) {
                     Some(event) if patience.is_none_or(|end| start < end) => {
                         if patience.is_none() {
-                            output::notice(format_args!("{prefix}: waiting until {event}"));
+                            writer.reporter.notice(format!("{prefix}: waiting until {event}"));
                             patience = Some(Instant::now() + MIN_AGE);
                         }
                         sleep(SURVEY_PAUSE).await;
                         continue;
                     }
-                    _ => note_absent_users(stage, &found),
+                    _ => note_absent_users(writer, stage, &found),
                 },
                 Values::Resumed(_, age) => judge.note_written(Duration::ZERO, age),
                 Values::Unchanged(_) => {}
@@ -107,7 +107,7 @@ impl<'a> InstanceCheck<'a> {
     /// modes that no undo takes back.
     pub(super) fn excuse_nobody(&mut self) {
         if self.judge.excuse_nobody() {
-            output::notice(format_args!(
+            self.writer.reporter.notice(format!(
                 "{}: instances that were failing already are not excused, since this rollout narrows a mode",
                 self.prefix
             ));
@@ -163,7 +163,11 @@ impl<'a> InstanceCheck<'a> {
 
 impl Writer<'_> {
     /// Refuses a later stage whose check could never pass, before an earlier one is written.
-    pub(super) async fn foresee_instances(&self, stage: &Stage, limits: Limits) -> CommandResult {
+    pub(super) async fn foresee_instances(
+        &self,
+        stage: &Stage,
+        limits: Limits,
+    ) -> Result<(), Fault> {
         let request = RollCallRequest::default();
         match roll_call::hold(self.client, &stage.prefix, &request, PATIENCE, |_| false).await {
             Ok(found) if limits.is_conclusive(&found) => self.needs(stage, &found).map(drop),
@@ -178,7 +182,7 @@ impl Writer<'_> {
         stage: &Stage,
         limits: Limits,
         deadline: Instant,
-    ) -> Result<RollCall, Failure> {
+    ) -> Result<RollCall, Fault> {
         let (prefix, request, mut has_warned) =
             (&stage.prefix, verdict::first_request(&stage.instances), false);
         loop {
@@ -195,18 +199,17 @@ impl Writer<'_> {
                      unchanged. Run the command again, with --wait=PERCENT for the share of nodes that is online if some are not.",
                     self.options.timeout
                 );
-                return Err(Failure::with_code(reason, exit::UNCONFIRMED));
+                return Err(Fault::with_code(reason, exit::UNCONFIRMED));
             }
             if !std::mem::replace(&mut has_warned, true) {
-                output::notice(format_args!(
-                    "{prefix}: cannot count its instances yet: {obstacle}"
-                ));
+                self.reporter
+                    .notice(format!("{prefix}: cannot count its instances yet: {obstacle}"));
             }
             sleep(SURVEY_PAUSE).await;
         }
     }
 
-    fn needs(&self, stage: &Stage, found: &RollCall) -> Result<Needs, Failure> {
+    fn needs(&self, stage: &Stage, found: &RollCall) -> Result<Needs, Fault> {
         verdict::needs(&stage.instances, found).map_err(|reason| {
             let see = self.instances_command(&stage.prefix);
             cannot_check(
@@ -218,9 +221,13 @@ impl Writer<'_> {
 }
 
 /// The name of a user without instances may be mistyped.
-fn note_absent_users(Stage { prefix, instances, .. }: &Stage, found: &RollCall) {
+fn note_absent_users(
+    writer: Writer<'_>,
+    Stage { prefix, instances, .. }: &Stage,
+    found: &RollCall,
+) {
     for user in instances.keys().filter(|user| !found.users.contains_key(*user)) {
-        output::notice(format_args!(
+        writer.reporter.notice(format!(
             "{prefix}: no instance of {} runs yet, so the check waits for one; --no-instances skips it if the \
              applications start later",
             escaped(user)
@@ -228,8 +235,8 @@ fn note_absent_users(Stage { prefix, instances, .. }: &Stage, found: &RollCall) 
     }
 }
 
-fn cannot_check(prefix: &str, reason: &dyn std::fmt::Display) -> Failure {
-    Failure::new(format!(
+fn cannot_check(prefix: &str, reason: &dyn std::fmt::Display) -> Fault {
+    Fault::new(format!(
         "{prefix}: {reason}\nIts values are unchanged. --no-instances deploys them without this check."
     ))
 }

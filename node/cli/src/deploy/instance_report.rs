@@ -8,7 +8,6 @@ use tokio::time::{Instant, sleep};
 use super::writer::Writer;
 use crate::format::{counted, shell_word};
 use crate::instances::roll_call::{self, Unheld, objections, objects};
-use crate::output;
 
 /// How long a command without a check waits for instances that are busy or silent.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -28,9 +27,9 @@ impl Writer<'_> {
                 Ok(later) => found = later,
                 Err(Unheld::OldNode | Unheld::Denied(_)) => return,
                 Err(failure) => {
-                    return output::notice(format_args!(
-                        "cannot ask the instances of {prefix}: {failure}"
-                    ));
+                    return self
+                        .reporter
+                        .notice(format!("cannot ask the instances of {prefix}: {failure}"));
                 }
             }
             if busy(&found) == 0 {
@@ -55,15 +54,15 @@ impl Writer<'_> {
 
     pub(super) fn note_exceptions(&self, prefix: &str, deployment: &str, lines: &[String]) {
         for line in lines {
-            output::notice(format_args!("{prefix}: {line}"));
+            self.reporter.notice(format!("{prefix}: {line}"));
         }
         if !lines.is_empty() {
             let see = self.instances_command(prefix);
-            output::notice(format_args!("not all instances run {deployment}; see: {see}"));
+            self.reporter.notice(format!("not all instances run {deployment}; see: {see}"));
         }
     }
 
     pub(super) fn instances_command(&self, prefix: &str) -> String {
-        format!("kvs instances {}{}", shell_word(prefix), self.remote.to_options())
+        format!("kvs instances {}{}", shell_word(prefix), self.reporter.options)
     }
 }

@@ -7,6 +7,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::exit;
+use crate::fault::Fault;
 use crate::process::{Signals, is_ignored};
 use crate::{CommandResult, Failure};
 
@@ -29,7 +30,7 @@ impl Interruption {
         (Self(receiver), move || sender.send_modify(|is_interrupted| *is_interrupted = true))
     }
 
-    pub(super) async fn during(work: impl AsyncFnOnce(Self) -> CommandResult) -> CommandResult {
+    pub(super) async fn during(work: impl AsyncFnOnce(Self) -> Result<(), Fault>) -> CommandResult {
         let mut ending = vec![Signal::INT, Signal::TERM];
         ending.extend((is_ignored(Signal::HUP) == Some(false)).then_some(Signal::HUP));
         let mut signals = Signals::new(&ending)?;
@@ -51,7 +52,7 @@ impl Interruption {
                 let reason = "interrupted twice, so the outcome is unknown; `kvs deployment list` shows what was written";
                 Err(Failure::with_code(reason, exit::UNKNOWN))
             }
-            result = work(Self(receiver)) => result,
+            result = work(Self(receiver)) => Ok(result?),
         }
     }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kvs_client::Value;
+use kvs_formats::diagnostic::Diagnostic;
 use kvs_formats::import::layers::{merge, split, unsplittable_name};
 use serde_json::value::RawValue;
 
@@ -11,7 +12,7 @@ use super::target::{FileValue, name_below};
 pub(super) type Values = BTreeMap<String, FileValue>;
 
 /// Each key has the value of its last layer. Adds a note for each override that has no effect.
-pub(super) fn replacing(layers: Vec<Values>, notes: &mut BTreeSet<String>) -> Values {
+pub(super) fn replacing(layers: Vec<Values>, notes: &mut BTreeSet<Diagnostic>) -> Values {
     let mut values = Values::new();
     for layer in layers {
         for (key, later) in &layer {
@@ -35,7 +36,7 @@ pub(super) fn replacing(layers: Vec<Values>, notes: &mut BTreeSet<String>) -> Va
 }
 
 /// Documents with the same key are merged by field, and then split if that is wanted. Other values are replaced.
-pub(super) fn merging(layers: Vec<Values>, splits: bool) -> Result<Values, String> {
+pub(super) fn merging(layers: Vec<Values>, splits: bool) -> Result<Values, Diagnostic> {
     let mut stacks: BTreeMap<String, Vec<FileValue>> = BTreeMap::new();
     for layer in layers {
         if let Some(reason) = ineffective(&stacks, &layer, |stack| Some(&stack.last()?.file)).next()
@@ -52,10 +53,8 @@ pub(super) fn merging(layers: Vec<Values>, splits: bool) -> Result<Values, Strin
     for (key, stack) in stacks {
         for (key, value) in merged(key, stack, splits)? {
             if let Some(other) = values.get(&key) {
-                return Err(format!(
-                    "file {}: key {key}: {} gives the same key",
-                    value.file, other.file
-                ));
+                let cause = format!("{} gives the same key", other.file);
+                return Err(Diagnostic::new(cause).in_file(value.file).of_key(key));
             }
             values.insert(key, value);
         }
@@ -67,19 +66,21 @@ fn merged(
     key: String,
     mut stack: Vec<FileValue>,
     splits: bool,
-) -> Result<Vec<(String, FileValue)>, String> {
+) -> Result<Vec<(String, FileValue)>, Diagnostic> {
     let Some(FileValue { file, .. }) = stack.last().filter(|last| last.document().is_some()) else {
         return Ok(Vec::from_iter(stack.pop().map(|value| (key, value))));
     };
     let texts: Vec<&str> =
         stack.iter().filter_map(|it| str::from_utf8(it.value.as_bytes()).ok()).collect();
-    let Some(json) = merge(&texts).map_err(|error| format!("file {file}: {error}"))? else {
+    let Some(json) =
+        merge(&texts).map_err(|error| Diagnostic::new(error.to_string()).in_file(file))?
+    else {
         return Ok(Vec::new());
     };
     let sources: Vec<_> = stack.iter().flat_map(|it| it.sources.clone()).collect();
     let part = |(key, json): (String, &str)| {
         let json = RawValue::from_string(json.to_owned())
-            .map_err(|error| format!("file {file}: {error}"))?;
+            .map_err(|error| Diagnostic::new(error.to_string()).in_file(file))?;
         Ok((
             key,
             FileValue { file: file.clone(), value: Value::Json(json), sources: sources.clone() },
@@ -106,17 +107,17 @@ fn ineffective<'a, T>(
     earlier: &'a BTreeMap<String, T>,
     layer: &'a Values,
     file_of: fn(&T) -> Option<&String>,
-) -> impl Iterator<Item = String> {
+) -> impl Iterator<Item = Diagnostic> {
     layer.iter().filter(|(_, later)| later.document().is_some()).filter_map(move |(key, later)| {
         let mut deeper = keys_below(earlier, key).filter(|(deeper, _)| !layer.contains_key(*deeper)).peekable();
         deeper.peek()?;
         let document = serde_json::from_slice(later.value.as_bytes()).ok()?;
         let (deeper, value) = deeper.find(|(deeper, _)| name_below(key, deeper).is_some_and(|path| sets(&document, path)))?;
-        Some(format!(
-            "file {}: it cannot override {deeper}, which is a key of its own from {}; use the same name and format in both layers",
-            later.file,
+        let cause = format!(
+            "it cannot override {deeper}, which is a key of its own from {}; use the same name and format in both layers",
             file_of(value)?
-        ))
+        );
+        Some(Diagnostic::new(cause).in_file(&later.file))
     })
 }
 

@@ -5,7 +5,7 @@ use kvs_client::{Client, ClientError, ErrorCode, PageOptions};
 
 use super::state::managed_prefixes;
 use super::writer::Writer;
-use crate::Failure;
+use crate::fault::Fault;
 
 /// As for other ids, these are at least four characters after `d-`.
 const MIN_LENGTH: usize = 6;
@@ -38,11 +38,7 @@ pub(super) async fn list(
 
 impl Writer<'_> {
     /// The only deployment of the prefix whose id is `id`, or begins with it.
-    pub(crate) async fn search(
-        &self,
-        prefix: &str,
-        id: &str,
-    ) -> Result<Option<Deployment>, Failure> {
+    pub(crate) async fn search(&self, prefix: &str, id: &str) -> Result<Option<Deployment>, Fault> {
         match self.client.full().delivery(prefix, Some(id), false).await {
             Err(error) if error.code() == Some(ErrorCode::DeploymentAbsent) => {}
             exact => return Ok(exact?.deployment),
@@ -52,7 +48,7 @@ impl Writer<'_> {
         };
         let mut found = list(self.client, prefix, 2, begins).await?;
         if found.len() > 1 {
-            return Err(Failure::new(format!(
+            return Err(Fault::new(format!(
                 "several deployments begin with {id}; give more characters"
             )));
         }
@@ -60,7 +56,7 @@ impl Writer<'_> {
     }
 
     /// The deployment with this id, or else the current one.
-    pub(crate) async fn find(&self, prefix: &str, id: Option<&str>) -> Result<Deployment, Failure> {
+    pub(crate) async fn find(&self, prefix: &str, id: Option<&str>) -> Result<Deployment, Fault> {
         let found = match id {
             Some(id) => self.search(prefix, id).await?,
             None => self.client.full().delivery(prefix, None, false).await?.deployment,
@@ -76,6 +72,6 @@ impl Writer<'_> {
             .first()
             .map(|other| format!("; give the whole prefix of a deployment, such as {other}"));
         let hint = hint.unwrap_or_else(|| format!("; see: {}", self.command("list", prefix)));
-        Err(Failure::new(format!("{prefix} has no {missing}{hint}")))
+        Err(Fault::new(format!("{prefix} has no {missing}{hint}")))
     }
 }

@@ -1,11 +1,13 @@
 //! `kvs plan --offline`: checks the files, and prints the values of their stages.
 
+use kvs_formats::diagnostic::Diagnostic;
 use kvs_system::text::escaped;
 use serde::Serialize;
 
 use super::changes::name;
 use super::plan::Plan;
 use super::refusals::{self, Allowed};
+use super::reporter::Reporter;
 use super::state::State;
 use super::target::Target;
 use super::{review, violations};
@@ -26,18 +28,20 @@ pub(super) fn run(
     target: &Target,
     allowed: Allowed,
     reveal: Reveal,
-    is_json: bool,
+    reporter: &Reporter,
 ) -> CommandResult {
     let empty = State::default();
     let plans: Vec<_> =
         target.stages.iter().map(|stage| Plan::new(stage, target.retention, &empty)).collect();
-    review::note_caveat(target, &plans);
-    output::even_if_closed(plans.iter().try_for_each(|plan| print(plan, reveal, is_json)))?;
+    review::note_caveat(target, &plans, reporter);
+    output::even_if_closed(
+        plans.iter().try_for_each(|plan| print(plan, reveal, reporter.is_json)),
+    )?;
     let reasons = plans.iter().flat_map(|plan| {
         let lacks_values = refusals::mass_delete(plan).filter(|_| !allowed.mass_delete);
-        lacks_values.into_iter().chain(violations::of_plan(plan).into_values())
+        lacks_values.into_iter().chain(violations::of_plan(plan).into_values().map(Diagnostic::new))
     });
-    review::refuse(reasons.collect(), "These files cannot be applied.")
+    Ok(review::refuse(reasons.collect::<Vec<_>>(), "These files cannot be applied.")?)
 }
 
 fn print(plan: &Plan<'_>, reveal: Reveal, is_json: bool) -> CommandResult {

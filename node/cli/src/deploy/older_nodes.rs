@@ -9,8 +9,8 @@ use serde_json::value::RawValue;
 use super::lookup;
 use super::plan::Plan;
 use super::settings::unset;
-use super::writer::{Writer, may_be_written};
-use crate::{CommandResult, Failure, output};
+use super::writer::{WriteFailure, Writer};
+use crate::fault::Fault;
 
 /// How many deployments are searched for the origin of restored values. A node may list no more.
 const SEARCHED: usize = 100;
@@ -55,23 +55,25 @@ impl Writer<'_> {
     pub(super) async fn with_schemas(
         &self,
         (plan, needed): (&Plan<'_>, Schemas),
-        deploy: impl Future<Output = Result<Deployment, Failure>>,
-    ) -> Result<Deployment, Failure> {
+        deploy: impl Future<Output = Result<Deployment, WriteFailure>>,
+    ) -> Result<Deployment, WriteFailure> {
         if plan.carries_schemas() {
             return deploy.await;
         }
         let written = match self.set_schemas(plan, needed).await {
             Ok(()) => deploy.await,
-            Err(failure) => Err(failure),
+            Err(fault) => Err(WriteFailure::Refused(fault)),
         };
-        if written.as_ref().is_err_and(|failure| !may_be_written(failure)) {
+        if let Err(WriteFailure::Refused(_)) = written {
             let others = if needed == Schemas::New { Schemas::Earlier } else { Schemas::New };
-            self.set_schemas(plan, others).await.unwrap_or_else(output::notice);
+            self.set_schemas(plan, others)
+                .await
+                .unwrap_or_else(|fault| self.reporter.fault(&fault));
         }
         written
     }
 
-    pub(super) async fn set_schemas(&self, plan: &Plan<'_>, which: Schemas) -> CommandResult {
+    pub(super) async fn set_schemas(&self, plan: &Plan<'_>, which: Schemas) -> Result<(), Fault> {
         for change in &plan.schemas {
             let schema = if which == Schemas::New { Some(change.after) } else { change.before };
             self.set_schema(change.pattern, schema).await?;
@@ -79,7 +81,7 @@ impl Writer<'_> {
         Ok(())
     }
 
-    async fn set_schema(&self, pattern: &str, schema: Option<&RawValue>) -> CommandResult {
+    async fn set_schema(&self, pattern: &str, schema: Option<&RawValue>) -> Result<(), Fault> {
         let writing = self.repeat(async || match schema {
             Some(schema) => self.client.set_schema(pattern, schema).await.map(drop),
             None => self.client.delete_schema(pattern).await,

@@ -10,6 +10,7 @@ use serde::Serialize;
 use tokio::time::{Instant, timeout};
 
 use super::delivery::{self, Count};
+use super::reporter::Reporter;
 use crate::{format, output};
 
 /// Some CI systems cancel a job that has been silent for some minutes.
@@ -139,6 +140,7 @@ impl fmt::Display for Event<'_> {
 
 /// Shows that long work is alive, with its `state` if it has one. That goes to standard error, which scripts do not read.
 pub(super) async fn with_heartbeat<T>(
+    reporter: &Reporter,
     prefix: &str,
     subject: &str,
     state: impl Fn() -> Option<String>,
@@ -151,7 +153,7 @@ pub(super) async fn with_heartbeat<T>(
         }
         let (time, state) = (format::duration(start.elapsed().as_secs()), state());
         let state = state.map(|state| format!("; {state}")).unwrap_or_default();
-        output::notice(format_args!("{prefix}: {subject} has been running for {time}{state}"));
+        reporter.notice(format!("{prefix}: {subject} has been running for {time}{state}"));
     }
 }
 
@@ -161,13 +163,16 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn long_work_is_reported_twice_a_minute() {
+        let reporter = Reporter::of_resource();
         let work = with_heartbeat(
+            &reporter,
             "shop",
             "the check",
             || Some("fine".into()),
             tokio::time::sleep(HEARTBEAT * 5 / 2),
         );
-        let ((), notices) = output::with_notices(work).await;
+        work.await;
+        let notices = reporter.notices();
         assert_eq!(notices.len(), 2);
         assert!(
             notices[0].starts_with("shop: the check has been running for 30")

@@ -1,11 +1,13 @@
 //! Reads the layers and schemas of each stage.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use kvs_client::{JSON_CONTENT_TYPE, Value};
+use kvs_formats::diagnostic::Diagnostic;
 use kvs_formats::import::Syntax;
 use kvs_schema::Schema;
 use kvs_system::text;
@@ -15,7 +17,7 @@ use super::layers::{self, Values};
 use super::manifest::{self, LayerEntry, Manifest, StageEntry};
 use super::target::{FileValue, Source, Stage, below};
 use super::{review, violations};
-use crate::Failure;
+use crate::fault::Fault;
 use crate::import::boundary::Boundary;
 use crate::import::folder::{
     self, Layer, Limits, Naming, Patterns, ReadOptions, Request, SourceFile,
@@ -34,7 +36,7 @@ pub(super) struct Reader<'a> {
     /// The manifest and the files of its schemas.
     excluded: Vec<PathBuf>,
     /// Stages share folders, so their notes repeat.
-    pub(super) notes: BTreeSet<String>,
+    pub(super) notes: BTreeSet<Diagnostic>,
 }
 
 impl<'a> Reader<'a> {
@@ -42,15 +44,22 @@ impl<'a> Reader<'a> {
         root: &'a Path,
         manifest: &'a Manifest,
         options: ReadOptions,
-    ) -> Result<Self, Failure> {
-        let admit = |path: &Path| admit(root, &options, path);
+    ) -> Result<Self, Fault> {
+        // The error of a schema is only a text, so the remedy takes another way.
+        let remedy = Cell::new(None);
+        let admit = |path: &Path| {
+            admit(root, &options, path).map_err(|outside| {
+                remedy.set(outside.remedy);
+                io::Error::other(outside.cause)
+            })
+        };
         let (mut schemas, mut excluded) = (BTreeMap::new(), vec![root.join(manifest::NAME)]);
         for (pattern, file) in &manifest.schemas {
             let file = root.join(file);
             let (schema, files) = kvs_schema::bundle_with_files(&file, &admit)
-                .map_err(|error| Failure::new(error.to_string()))?;
+                .map_err(|error| Diagnostic::new(error.to_string()).with_remedy(remedy.take()))?;
             Schema::compile(schema.get().as_bytes())
-                .map_err(|error| Failure::new(format!("{}: {error}", file.display())))?;
+                .map_err(|error| Fault::new(format!("{}: {error}", file.display())))?;
             schemas.insert(pattern.as_str(), schema);
             excluded.extend(files);
         }
@@ -60,7 +69,7 @@ impl<'a> Reader<'a> {
     pub(super) fn stage(
         &mut self,
         StageEntry { name, prefix, from, instances }: &StageEntry,
-    ) -> Result<Stage, Failure> {
+    ) -> Result<Stage, Fault> {
         let mut skipped = Vec::new();
         let layers = from
             .iter()
@@ -69,7 +78,7 @@ impl<'a> Reader<'a> {
             .collect::<Result<Vec<_>, _>>()?;
         let values = if self.manifest.merges {
             self.note_unmerged(from, &layers);
-            layers::merging(layers, self.options.split).map_err(Failure::new)?
+            layers::merging(layers, self.options.split).map_err(Fault::new)?
         } else {
             layers::replacing(layers, &mut self.notes)
         };
@@ -98,7 +107,7 @@ impl<'a> Reader<'a> {
                 .collect(),
         };
         if self.options.split {
-            self.notes.extend(layers::unsplit_maps(&stage.values));
+            self.notes.extend(layers::unsplit_maps(&stage.values).map(Diagnostic::new));
             review::refuse(
                 violations::of_split_maps(&mut stage, &mut self.notes),
                 "Correct the files.",
@@ -118,7 +127,7 @@ impl<'a> Reader<'a> {
                 let path = path.display();
                 self.notes.insert(format!(
                     "{path} overrides nothing, and gives a key of its own; to merge it into another file, write {{path: {path}, as: NAME}}"
-                ));
+                ).into());
             }
         }
     }
@@ -128,11 +137,11 @@ impl<'a> Reader<'a> {
         prefix: &str,
         (index, entry): (usize, &LayerEntry),
         skipped: &mut Vec<Arc<SourceFile>>,
-    ) -> Result<Values, Failure> {
+    ) -> Result<Values, Fault> {
         let path = path_of(self.root, &entry.path);
         if path != self.root {
             admit(self.root, &self.options, &path)
-                .map_err(|error| Failure::new(format!("{}: {error}", path.display())))?;
+                .map_err(|outside| outside.in_file(path.to_string_lossy()))?;
         }
         let is_folder = self.root.is_dir();
         let is_member = is_folder && path.is_file();
@@ -147,7 +156,7 @@ impl<'a> Reader<'a> {
             excluded: &self.excluded,
             layer: &self.rules(entry, is_member),
         };
-        let files = if is_member { folder::read_member(request) } else { folder::read(request) }?;
+        let files = folder::load(request, is_member)?;
         skipped.extend(files.skipped);
         files.values.values().try_for_each(|value| refuse_manifest(&value.file.path))?;
         self.notes.extend(files.notes);
@@ -187,17 +196,17 @@ impl<'a> Reader<'a> {
     }
 }
 
-fn admit(root: &Path, options: &ReadOptions, path: &Path) -> io::Result<()> {
+fn admit(root: &Path, options: &ReadOptions, path: &Path) -> Result<(), Diagnostic> {
     if options.follow_links { Ok(()) } else { Boundary::around(root)?.check(path) }
 }
 
 /// The modes of a misplaced manifest would not be set, and so would not protect the secrets beside it.
-fn refuse_manifest(file: &str) -> Result<(), Failure> {
+fn refuse_manifest(file: &str) -> Result<(), Fault> {
     let stem = Path::new(manifest::NAME).file_prefix();
     if Path::new(&file.to_lowercase()).file_prefix() != stem {
         return Ok(());
     }
-    Err(Failure::new(format!(
+    Err(Fault::new(format!(
         "{} looks like a manifest, but only {} directly in the given folder is one; give its folder, or rename it",
         text::escaped(file),
         manifest::NAME

@@ -9,6 +9,7 @@ use kvs_system::text::escaped;
 use super::access::masked;
 use super::changes::RevealOptions;
 use super::delivery::WaitOptions;
+use super::reporter::Reporter;
 use super::revert::Revert;
 use super::target::parse_prefix;
 use super::writer::Writer;
@@ -172,7 +173,8 @@ impl Selection {
         work: impl AsyncFnOnce(Writer<'_>, &Deployment) -> CommandResult,
     ) -> CommandResult {
         let client = self.remote.fixed_client(environment).await?;
-        let writer = Writer { client: &client, remote: &self.remote, options };
+        let reporter = &Reporter::of_command(&self.remote);
+        let writer = Writer { client: &client, reporter, options };
         work(writer, &writer.find(&self.prefix, self.id.as_deref()).await?).await
     }
 }
@@ -211,9 +213,13 @@ impl List {
 impl Release {
     async fn run(self, environment: &Environment) -> CommandResult {
         let (client, prefix) = (self.remote.fixed_client(environment).await?, &self.prefix);
-        Writer { client: &client, remote: &self.remote, options: WaitOptions::NONE }
-            .find(prefix, None)
-            .await?;
+        Writer {
+            client: &client,
+            reporter: &Reporter::of_command(&self.remote),
+            options: WaitOptions::NONE,
+        }
+        .find(prefix, None)
+        .await?;
         let question =
             format!("The next apply to {} then accepts any commit. Release it?", escaped(prefix));
         terminal::confirm(self.yes, &question)?;
@@ -227,7 +233,7 @@ impl Release {
 
 async fn show(writer: Writer<'_>, found: &Deployment, reveal: RevealOptions) -> CommandResult {
     let details = writer.client.full().deployment(&found.prefix, Some(&found.id)).await?;
-    let is_json = writer.remote.json;
+    let is_json = writer.reporter.is_json;
     if is_json {
         output::report_json(&details.deployment)?;
     } else {

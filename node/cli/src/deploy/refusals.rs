@@ -3,6 +3,7 @@
 use clap::Args;
 use kvs_client::full::{DeploymentKind, DeploymentLimits, VERSION_BYTES};
 use kvs_client::{ErrorCode, JSON_CONTENT_TYPE, MAX_ATOMIC_BYTES, MAX_ATOMIC_KEYS, RefusedChange};
+use kvs_formats::diagnostic::{Diagnostic, Remedy};
 use kvs_types::{Key, Right};
 
 use super::delivery::unreachable_sites;
@@ -11,6 +12,9 @@ use super::state::Caller;
 use super::target::{FileValue, name_below};
 use super::writer::new_id;
 use crate::format::{counted, shell_word};
+
+/// The deleted keys that a reason names.
+const NAMED: usize = 5;
 
 /// The options that accept a risk.
 #[derive(Clone, Copy, Debug, Args)]
@@ -41,7 +45,7 @@ pub(super) struct AllowedAccess {
 }
 
 /// The reasons that concern the whole prefix. They also apply to a plan without changes, since that may be wrong.
-pub(super) fn of_prefix(plan: &Plan<'_>, allowed: Allowed) -> Vec<String> {
+pub(super) fn of_prefix(plan: &Plan<'_>, allowed: Allowed, shows_plan: bool) -> Vec<Diagnostic> {
     let prefix = plan.prefix();
     let hidden = plan.state.has_hidden.then(|| {
         format!(
@@ -57,10 +61,10 @@ pub(super) fn of_prefix(plan: &Plan<'_>, allowed: Allowed) -> Vec<String> {
         )
     });
     let deletes = mass_delete(plan).filter(|_| !allowed.mass_delete);
+    let deleted = deleted_keys(plan).filter(|_| deletes.is_some() && !shows_plan);
     let sites = sites(plan).filter(|_| !allowed.unreachable_sites);
-    nested
-        .chain([other_stage(plan), hidden, deletes, size(plan), sites].into_iter().flatten())
-        .collect()
+    let causes = nested.chain([other_stage(plan), hidden, size(plan)].into_iter().flatten());
+    causes.map(Diagnostic::new).chain([deletes, deleted, sites].into_iter().flatten()).collect()
 }
 
 /// Only the address tells the stores of such stages apart, so a wrong one would give production the values of a test.
@@ -72,15 +76,23 @@ fn other_stage(plan: &Plan<'_>) -> Option<String> {
     })
 }
 
-pub(super) fn mass_delete(plan: &Plan<'_>) -> Option<String> {
+pub(super) fn mass_delete(plan: &Plan<'_>) -> Option<Diagnostic> {
     let (prefix, all) = (plan.prefix(), plan.state.values.len() + plan.state.skipped);
     let deleted = plan.changes.iter().filter(|change| change.after.is_none()).count();
-    let advice = "check the folder and the prefix, or add --allow-mass-delete";
-    if plan.stage.values.is_empty() && plan.stage.skipped.is_empty() {
-        return Some(format!("there is no file with a value for {prefix}; {advice}"));
-    }
-    (deleted * 2 > all)
-        .then(|| format!("this deletes {deleted} of {} of {prefix}; {advice}", counted(all, "key")))
+    let cause = if plan.stage.values.is_empty() && plan.stage.skipped.is_empty() {
+        format!("there is no file with a value for {prefix}")
+    } else {
+        (deleted * 2 > all)
+            .then(|| format!("this deletes {deleted} of {} of {prefix}", counted(all, "key")))?
+    };
+    Some(Diagnostic::new(cause).with_remedy(Remedy::AllowMassDelete))
+}
+
+fn deleted_keys(plan: &Plan<'_>) -> Option<Diagnostic> {
+    let deletes = plan.changes.iter().filter(|change| change.after.is_none());
+    let keys: Vec<_> = deletes.map(|change| change.key).take(NAMED).collect();
+    (!keys.is_empty())
+        .then(|| format!("the keys without a file include {}", keys.join(", ")).into())
 }
 
 fn size(plan: &Plan<'_>) -> Option<String> {
@@ -99,13 +111,14 @@ fn size(plan: &Plan<'_>) -> Option<String> {
     })
 }
 
-fn sites(plan: &Plan<'_>) -> Option<String> {
+fn sites(plan: &Plan<'_>) -> Option<Diagnostic> {
     let sites = unreachable_sites(&plan.state.nodes).filter(|_| !plan.is_empty())?;
-    Some(format!(
-        "{sites}; a deployment to {} that is made there would be merged with this one key by key. If there is none, \
-         add --allow-unreachable-sites",
+    let cause = format!(
+        "{sites}; a deployment to {} that is made there would be merged with this one key by key",
         plan.prefix()
-    ))
+    );
+    let remedy = Remedy::of_command("if there is none, add --allow-unreachable-sites");
+    Some(Diagnostic::new(cause).with_remedy(remedy))
 }
 
 /// What the settings of the node refuse.

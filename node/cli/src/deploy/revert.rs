@@ -7,10 +7,11 @@ use kvs_system::text::escaped;
 use super::changes::{KeyChange, Totals};
 use super::delivery::unreachable_sites;
 use super::progress::Event;
-use super::stage::{note_kept_schemas, undo_request};
+use super::stage::undo_request;
 use super::writer::{Writer, new_id};
 use super::{access, older_nodes, refusals, review};
 use crate::difference::Reveal;
+use crate::fault::Fault;
 use crate::{CommandResult, Failure, output, terminal};
 
 #[derive(Debug)]
@@ -73,7 +74,7 @@ impl Revert<'_> {
             ""
         };
         review::refuse(
-            preview.refusals.iter().map(refusals::describe).collect(),
+            preview.refusals.iter().map(refusals::describe).collect::<Vec<_>>(),
             &format!("Nothing was changed.{advice}"),
         )?;
         if self.dry_run {
@@ -90,10 +91,10 @@ impl Revert<'_> {
             ));
         }
         terminal::confirm(self.yes, question)?;
-        let written = self.writer.deploy(prefix, &request).await?;
+        let written = self.writer.deploy(prefix, &request).await.map_err(Fault::from)?;
         self.writer.report(prefix, &Event::written(&written));
         if request.undo.is_some() {
-            note_kept_schemas(subject, &written);
+            self.writer.note_kept_schemas(subject, &written);
         }
         self.wait(Some(&written)).await
     }
@@ -109,7 +110,7 @@ impl Revert<'_> {
     }
 
     fn print(&self, prefix: &str, changes: &[KeyChange<'_>]) -> CommandResult {
-        let (mut totals, is_json) = (Totals::default(), self.writer.remote.json);
+        let (mut totals, is_json) = (Totals::default(), self.writer.reporter.is_json);
         if !is_json && !changes.is_empty() {
             output::report(escaped(prefix))?;
         }

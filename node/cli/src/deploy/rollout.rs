@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use kvs_client::DeploymentState;
 use kvs_client::full::{Deployment, DeploymentKind, DeploymentRequest};
+use kvs_formats::diagnostic::{Diagnostic, Remedy};
 use kvs_system::time::{Clock as _, SystemClock};
 use tokio::time::Instant;
 
@@ -16,8 +17,8 @@ use super::interruption::Interruption;
 use super::plan::Plan;
 use super::progress::{Event, with_heartbeat};
 use super::schedule::{Schedule, Step};
-use super::writer::{Writer, may_be_written, new_id};
-use crate::{CommandResult, Failure, output};
+use super::writer::{WriteFailure, Writer, new_id};
+use crate::fault::Fault;
 
 #[derive(Debug)]
 pub(super) struct Rollout<'a> {
@@ -34,19 +35,19 @@ enum Stop {
     /// A check has failed or was interrupted, for this reason.
     Undo(String),
     /// What was written stays.
-    Leave(Failure),
+    Leave(Fault),
 }
 
 /// The stages that a failed check undoes, in the order in which they were written.
 type Written<'a> = Vec<(&'a Plan<'a>, Deployment)>;
 
 impl<'a> Rollout<'a> {
-    pub(super) async fn run(self) -> CommandResult {
+    pub(super) async fn run(self) -> Result<(), Fault> {
         let schedule = Schedule::new(self.plans, self.commit, self.check);
         for plan in schedule.checked().skip(1) {
             if let Some(limits) = self.check.and_then(|check| check.of_instances(plan.stage)) {
                 let foreseeing = self.writer.foresee_instances(plan.stage, limits);
-                self.interruption.unless(foreseeing).await.map_err(Failure::new)??;
+                self.interruption.unless(foreseeing).await.map_err(Fault::new)??;
             }
         }
         let Schedule { rollout, steps } = schedule;
@@ -71,17 +72,17 @@ impl<'a> Rollout<'a> {
     }
 
     /// Sets what an undo could not take back. Only a check is a reason to delay that.
-    async fn relax(&self, plan: &Plan<'_>) -> CommandResult {
+    async fn relax(&self, plan: &Plan<'_>) -> Result<(), Fault> {
         self.writer.relax(plan).await.map_err(|failure| {
             let prefix = plan.prefix();
-            let reason = format!(
-                "the values of {prefix} were written, but {failure}; run the command again"
-            );
-            Failure::with_code(reason, exit::UNKNOWN)
+            let again = Diagnostic::new("Its settings are incomplete").with_remedy(Remedy::Repeat);
+            let fault = failure
+                .map_cause(|cause| format!("the values of {prefix} were written, but {cause}"));
+            fault.followed_by(again).exiting_with(exit::UNKNOWN)
         })?;
         for change in plan.modes.iter().filter(|_| plan.state.has_edges) {
             let key = change.key;
-            output::notice(format_args!(
+            self.writer.reporter.notice(format!(
                 "edges follow the mode of {key} within a minute, and do not confirm that"
             ));
         }
@@ -175,11 +176,17 @@ impl<'a> Rollout<'a> {
             };
             InstanceCheck::begin(writer, plan.stage, limits, values).await
         };
-        let counting = with_heartbeat(prefix, "the count of the instances", || None, counting);
+        let counting = with_heartbeat(
+            writer.reporter,
+            prefix,
+            "the count of the instances",
+            || None,
+            counting,
+        );
         match self.interruption.unless(Box::pin(counting)).await {
             Ok(begun) => begun.map(Some).map_err(Stop::Leave),
             Err(reason) if self.undoes(written) => Err(Stop::Undo(reason)),
-            Err(reason) => Err(Stop::Leave(Failure::new(format!(
+            Err(reason) => Err(Stop::Leave(Fault::new(format!(
                 "{reason}; the values of {prefix} are unchanged"
             )))),
         }
@@ -207,7 +214,7 @@ impl<'a> Rollout<'a> {
                     current.prefix
                 );
                 if written.is_empty() {
-                    Stop::Leave(Failure::new(format!("{reason}\nNothing was changed.")))
+                    Stop::Leave(Fault::new(format!("{reason}\nNothing was changed.")))
                 } else {
                     Stop::Undo(reason)
                 }
@@ -233,13 +240,13 @@ impl<'a> Rollout<'a> {
                     Err(failure) => failure,
                 }
             }
-            Err(failure) => failure,
+            Err(fault) => WriteFailure::Refused(fault),
         };
         match self.interruption.unless(async {}).await {
-            Err(reason) if self.undoes(written) && !may_be_written(&failure) => {
+            Err(reason) if self.undoes(written) && matches!(failure, WriteFailure::Refused(_)) => {
                 Err(Stop::Undo(reason))
             }
-            _ => Err(Stop::Leave(failure)),
+            _ => Err(Stop::Leave(failure.into())),
         }
     }
 
@@ -261,7 +268,7 @@ impl<'a> Rollout<'a> {
         self.writer.note_kept_modes(plan, "only a person may open it");
         let reason =
             format!("{reason}\n{prefix} has its narrower modes, but its values are unchanged.");
-        Err(if written.is_empty() { Stop::Leave(Failure::new(reason)) } else { Stop::Undo(reason) })
+        Err(if written.is_empty() { Stop::Leave(Fault::new(reason)) } else { Stop::Undo(reason) })
     }
 
     /// Also names the instances that refuse, unless a check of the `instances` follows.
@@ -285,7 +292,7 @@ impl<'a> Rollout<'a> {
                 let _interrupted = self.interruption.unless(Box::pin(self.writer.report_refusals(&delivery))).await;
                 Ok(())
             }
-            Ok(Err(failure)) if self.undoes(written) => Err(Stop::Leave(failure.map_reason(|reason| {
+            Ok(Err(failure)) if self.undoes(written) => Err(Stop::Leave(failure.map_cause(|reason| {
                 let undo = self.writer.command("undo", prefix);
                 format!(
                     "{reason}\nNothing was undone, and the check has not run. Run the command again to continue, with \
@@ -296,7 +303,7 @@ impl<'a> Rollout<'a> {
             Err(reason) if self.undoes(written) => Err(Stop::Undo(reason)),
             Err(reason) => {
                 let reason = format!("{prefix}: {id} was written, but {reason} before its delivery");
-                Err(Stop::Leave(Failure::with_code(reason, exit::UNCONFIRMED)))
+                Err(Stop::Leave(Fault::with_code(reason, exit::UNCONFIRMED)))
             }
         }
     }
@@ -317,14 +324,17 @@ impl<'a> Rollout<'a> {
         if self.plans.iter().any(Plan::narrows) {
             instances.iter_mut().for_each(InstanceCheck::excuse_nobody);
         }
-        let result = Box::pin(check.run(deployment, instances, &self.interruption)).await;
+        let result =
+            Box::pin(check.run(deployment, instances, &self.interruption, self.writer.reporter))
+                .await;
         let seconds = start.elapsed().as_secs();
         result.map_err(|setback| self.stop_after(setback, deployment, seconds))?;
         self.record_pass(deployment, unchecked).await.map_err(|failure| {
             let status = self.writer.command("status", prefix);
-            let reason =
-                format!("{prefix}: the check of {id} has passed, but {failure}; see: {status}");
-            Stop::Leave(Failure::with_code(reason, exit::UNKNOWN))
+            let fault = failure.map_cause(|cause| {
+                format!("{prefix}: the check of {id} has passed, but {cause}; see: {status}")
+            });
+            Stop::Leave(fault.exiting_with(exit::UNKNOWN))
         })?;
         self.writer.report(prefix, &Event::CheckPassed { id, seconds });
         Ok(())
@@ -352,7 +362,7 @@ impl<'a> Rollout<'a> {
                      Nothing was undone. {advice} To go back: {}",
                     self.writer.command("undo", prefix)
                 );
-                return Stop::Leave(Failure::with_code(reason, exit::UNCONFIRMED));
+                return Stop::Leave(Fault::with_code(reason, exit::UNCONFIRMED));
             }
         };
         self.writer.report(prefix, &event);
@@ -364,12 +374,12 @@ impl<'a> Rollout<'a> {
         &self,
         Deployment { prefix, id, .. }: &Deployment,
         unchecked: Option<&str>,
-    ) -> CommandResult {
+    ) -> Result<(), Fault> {
         let (writer, client) = (self.writer, self.writer.client);
         let now =
             writer.repeat(async || client.full().delivery(prefix, Some(id), true).await).await?;
         if now.current.as_ref() != Some(id) || now.drifted == Some(true) {
-            return Err(Failure::new("the prefix was changed meanwhile, so that proves nothing"));
+            return Err(Fault::new("the prefix was changed meanwhile, so that proves nothing"));
         }
         let Some(id) = unchecked else { return Ok(()) };
         writer
@@ -387,7 +397,7 @@ impl<'a> Rollout<'a> {
         (current.rollout.is_some() && current.rollout != own.rollout).then_some(current.id)
     }
 
-    async fn undo(&self, written: &Written<'_>, reason: &str) -> Failure {
+    async fn undo(&self, written: &Written<'_>, reason: &str) -> Fault {
         let (mut kept, mut undone, mut stages) = (Vec::new(), Vec::new(), written.iter().rev());
         while let Some((plan, deployment)) = stages.next() {
             let (prefix, list) = (plan.prefix(), self.writer.command("list", plan.prefix()));
@@ -415,7 +425,7 @@ impl<'a> Rollout<'a> {
         let mut lines = if kept.is_empty() { vec!["The rollout was undone.".into()] } else { kept };
         let waits = undone.iter().map(|(bad, undo)| self.writer.wait_for_undo(bad, undo));
         lines.extend(join_all(waits).await.into_iter().flatten());
-        Failure::with_code(format!("{reason}\n{}", lines.join("\n")), code)
+        Fault::with_code(format!("{reason}\n{}", lines.join("\n")), code)
     }
 }
 

@@ -5,12 +5,12 @@ use kvs_types::Mode;
 
 use super::plan::{Plan, RetentionChange};
 use super::writer::Writer;
+use crate::fault::Fault;
 use crate::format::shell_word;
-use crate::{CommandResult, Failure, output};
 
 impl Writer<'_> {
     /// Sets what protects the values before they are written.
-    pub(super) async fn protect(&self, plan: &Plan<'_>) -> CommandResult {
+    pub(super) async fn protect(&self, plan: &Plan<'_>) -> Result<(), Fault> {
         if let Some(change) = plan.retention.filter(|change| !change.shortens()) {
             self.set_retention(plan.prefix(), change).await?;
         }
@@ -23,7 +23,7 @@ impl Writer<'_> {
     }
 
     /// Sets what an undo could not take back: wider access, and a period that deletes older versions.
-    pub(super) async fn relax(&self, plan: &Plan<'_>) -> CommandResult {
+    pub(super) async fn relax(&self, plan: &Plan<'_>) -> Result<(), Fault> {
         for change in &plan.modes {
             if let Some(mode) = change.widened() {
                 self.set_mode(change.key, mode).await?;
@@ -38,21 +38,21 @@ impl Writer<'_> {
     /// Narrower modes outlast an undo, since the history still has the values that they hide.
     pub(super) fn note_kept_modes(&self, plan: &Plan<'_>, reason: &str) {
         for change in plan.modes.iter().filter(|change| change.removes_access()) {
-            output::notice(format_args!(
+            self.reporter.notice(format!(
                 "{} keeps its narrower mode, since {reason}; to open it again: kvs chmod {} {}{}",
                 change.key,
                 change.before.mode,
                 shell_word(change.key),
-                self.remote.to_options()
+                self.reporter.options
             ));
         }
     }
 
-    async fn set_retention(&self, prefix: &str, change: RetentionChange) -> CommandResult {
+    async fn set_retention(&self, prefix: &str, change: RetentionChange) -> Result<(), Fault> {
         let period = change.after.to_string();
         match self.repeat(async || self.client.set_retention(prefix, &period).await).await {
             Err(error) if change.is_default && error.code() == Some(ErrorCode::SwitchedOff) => {
-                output::notice(format_args!(
+                self.reporter.notice(format!(
                     "the node keeps no history, so {prefix} cannot be rolled back"
                 ));
                 Ok(())
@@ -61,7 +61,7 @@ impl Writer<'_> {
         }
     }
 
-    async fn set_mode(&self, key: &str, mode: Mode) -> CommandResult {
+    async fn set_mode(&self, key: &str, mode: Mode) -> Result<(), Fault> {
         let patch = MetadataPatch {
             mode: Some(ModeSetting::Bits(mode.bits())),
             ..MetadataPatch::default()
@@ -71,6 +71,6 @@ impl Writer<'_> {
     }
 }
 
-pub(super) fn unset(setting: &str, key: &str, error: ClientError) -> Failure {
-    Failure::for_key(&format!("cannot set the {setting} of {key}"), error)
+pub(super) fn unset(setting: &str, key: &str, error: ClientError) -> Fault {
+    Fault::for_key(&format!("cannot set the {setting} of {key}"), error)
 }

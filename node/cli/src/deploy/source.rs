@@ -10,10 +10,11 @@ use kvs_types::secret;
 use super::git::{self, Git, Standing};
 use super::manifest::{self, Manifest, StageEntry};
 use super::reader::Reader;
+use super::reporter::Reporter;
 use super::target::{Stage, Target, parse_prefix};
 use super::{checkout, review, secrets, unmatched};
+use crate::fault::Fault;
 use crate::import::folder::{ReadOptions, Secrets};
-use crate::{Failure, output};
 
 /// What the files are read for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,24 +70,25 @@ impl SourceOptions {
         git: &Git,
         purpose: Purpose,
         skips_secrets: bool,
-    ) -> Result<Target, Failure> {
+        reporter: &Reporter,
+    ) -> Result<Target, Fault> {
         let (mut manifest, deploys) = (read_manifest(path)?, purpose != Purpose::Validation);
         if manifest.secrets == Secrets::Decrypted && purpose == Purpose::PlanFile {
-            return Err(Failure::usage(
+            return Err(Fault::usage(
                 "a plan file would have the decrypted secrets; omit --out, and apply the reviewed commit instead",
             ));
         }
         if skips_secrets {
             manifest.skip_secrets();
-            output::notice(
+            reporter.notice(
                 "the keys below `secrets` are left out, so the apply may also change those",
             );
         }
         if deploys {
-            self.require_repository(path, git)?;
+            self.require_repository(path, git, reporter)?;
         }
         let entries = manifest::select(&self.stages(path, &manifest)?, &self.stage, deploys)
-            .map_err(Failure::usage)?;
+            .map_err(Fault::usage)?;
         let layers = entries.iter().flat_map(|entry| &entry.from);
         checkout::require_complete(
             path,
@@ -98,53 +100,52 @@ impl SourceOptions {
             options.caveat().filter(|_| options.parses() || path.is_dir() && !manifest.wants_files);
         let mut reader = Reader::new(path, &manifest, options)?;
         let stages: Result<Vec<_>, _> = entries.iter().map(|entry| reader.stage(entry)).collect();
-        reader.notes.iter().for_each(output::notice);
+        reader.notes.into_iter().for_each(|note| reporter.notice(note));
         let mut stages = stages?;
         review::refuse(
-            stages.iter().flat_map(secrets::exposed).collect(),
+            stages.iter().flat_map(secrets::exposed).collect::<Vec<_>>(),
             "Correct the manifest.",
         )?;
-        unmatched::check(&manifest, &stages)?;
+        unmatched::check(&manifest, &stages, reporter)?;
         for stage in stages.iter_mut().filter(|_| skips_secrets) {
             stage.values.retain(|key, _| !secret::is_marked(key));
             stage.schemas.retain(|pattern, _| !secret::is_marked(pattern));
         }
-        let head = git.commit(is_dirty(path, &manifest, &stages));
+        let head = git.commit(is_dirty(path, &manifest, &stages, reporter));
         let commit = self.commit.clone().or(head).filter(|_| deploys);
         if commit.as_ref().is_some_and(|commit| commit.ends_with(git::DIRTY)) {
-            output::notice(
-                "these files differ from their commit; `git status --ignored` shows how",
-            );
+            reporter
+                .notice("these files differ from their commit; `git status --ignored` shows how");
         }
         let subject = commit.as_deref().and_then(|commit| git.subject(commit));
         Ok(Target { commit, subject, retention: manifest.retention, stages, caveat, skips_secrets })
     }
 
     /// An older or incomplete checkout would otherwise pass for a plain folder.
-    fn require_repository(&self, path: &Path, git: &Git) -> Result<(), Failure> {
+    fn require_repository(&self, path: &Path, git: &Git, reporter: &Reporter) -> Result<(), Fault> {
         let Some(obstacle) = git.obstacle(path).filter(|_| path.exists()) else { return Ok(()) };
         let reason = format!("cannot check that this checkout is current and complete: {obstacle}");
         if self.commit.is_none() {
-            return Err(Failure::new(format!(
+            return Err(Fault::new(format!(
                 "{reason}\nCorrect that, or add --commit to go on without these checks."
             )));
         }
-        output::notice(reason);
+        reporter.notice(reason);
         Ok(())
     }
 
-    fn stages(&self, path: &Path, manifest: &Manifest) -> Result<Vec<StageEntry>, Failure> {
+    fn stages(&self, path: &Path, manifest: &Manifest) -> Result<Vec<StageEntry>, Fault> {
         match (&self.under, manifest.stages.is_empty()) {
             (Some(prefix), true) => Ok(vec![StageEntry::whole_folder(prefix.clone())]),
             (None, false) => Ok(manifest.stages.clone()),
             (Some(_), false) => {
                 let file = path.join(manifest::NAME);
-                Err(Failure::usage(format!(
+                Err(Fault::usage(format!(
                     "the stages in {} have their prefixes; omit --under, or select one with --stage",
                     file.display()
                 )))
             }
-            (None, true) => Err(Failure::usage(format!(
+            (None, true) => Err(Fault::usage(format!(
                 "{} has no {} with stages; name the prefix with --under",
                 path.display(),
                 manifest::NAME
@@ -167,9 +168,9 @@ impl SourceOptions {
     }
 }
 
-pub(super) fn read_manifest(folder: &Path) -> Result<Manifest, Failure> {
+pub(super) fn read_manifest(folder: &Path) -> Result<Manifest, Fault> {
     let unusable =
-        |path: &Path, reason: String| Failure::new(format!("{}: {reason}", path.display()));
+        |path: &Path, reason: String| Fault::new(format!("{}: {reason}", path.display()));
     folder.metadata().map_err(|error| unusable(folder, error.to_string()))?;
     // Either file would otherwise be deployed as a value.
     let misnamed = folder.join(manifest::NAME).with_extension("yml");
@@ -189,7 +190,7 @@ pub(super) fn read_manifest(folder: &Path) -> Result<Manifest, Failure> {
 
 /// Whether the files differ from their commit. Also reports the deployed files that Git ignores, which are often decrypted
 /// secrets or local settings.
-fn is_dirty(path: &Path, manifest: &Manifest, stages: &[Stage]) -> bool {
+fn is_dirty(path: &Path, manifest: &Manifest, stages: &[Stage], reporter: &Reporter) -> bool {
     let Some(differences) = Git::differences(path) else { return true };
     let sources =
         stages.iter().flat_map(|stage| stage.values.values()).flat_map(|value| &value.sources);
@@ -200,7 +201,7 @@ fn is_dirty(path: &Path, manifest: &Manifest, stages: &[Stage]) -> bool {
         let is_used = used.contains(file.as_path());
         if is_used && standing == Standing::Ignored {
             let (file, manifest) = (file.display(), manifest::NAME);
-            output::notice(format_args!(
+            reporter.notice(format!(
                 "Git ignores {file}, but it is deployed; to leave it out, list it under `ignore` in {manifest}"
             ));
         }

@@ -2,6 +2,7 @@
 
 use kvs_client::DeploymentState;
 use kvs_client::full::{Delivery, Deployment, DeploymentKind, DeploymentRequest};
+use kvs_formats::diagnostic::{Diagnostic, Remedy};
 
 use super::delivery::{self, Count};
 use super::interruption::Interruption;
@@ -9,8 +10,9 @@ use super::older_nodes::{self, Schemas};
 use super::plan::Plan;
 use super::progress::Event;
 use super::state::State;
-use super::writer::{Writer, may_be_written, new_id};
-use crate::{CommandResult, Failure, output};
+use super::writer::{WriteFailure, Writer, new_id};
+use crate::failure::FAILED;
+use crate::fault::Fault;
 
 impl Writer<'_> {
     /// Does all that precedes the schemas and values. Returns the id of the deployment that is current then.
@@ -18,10 +20,10 @@ impl Writer<'_> {
         &self,
         plan: &Plan<'_>,
         interruption: &Interruption,
-    ) -> Result<Option<String>, Failure> {
+    ) -> Result<Option<String>, Fault> {
         let prefix = plan.prefix();
         self.prepare(plan, interruption).await.map_err(|failure| {
-            failure.map_reason(|reason| format!("{reason}; the values of {prefix} are unchanged"))
+            failure.map_cause(|reason| format!("{reason}; the values of {prefix} are unchanged"))
         })
     }
 
@@ -29,7 +31,7 @@ impl Writer<'_> {
         &self,
         plan: &Plan<'_>,
         request: &DeploymentRequest,
-    ) -> Result<Deployment, Failure> {
+    ) -> Result<Deployment, WriteFailure> {
         let prefix = plan.prefix();
         let written = self.with_schemas((plan, Schemas::New), self.deploy(prefix, request)).await?;
         self.report(prefix, &Event::written(&written));
@@ -42,7 +44,7 @@ impl Writer<'_> {
         (plan, kind): (&Plan<'_>, DeploymentKind),
         message: &str,
         commit: Option<&str>,
-    ) -> CommandResult {
+    ) -> Result<(), Fault> {
         let request = DeploymentRequest {
             message: message.to_owned(),
             commit: commit.map(str::to_owned),
@@ -56,15 +58,14 @@ impl Writer<'_> {
         &self,
         plan: &Plan<'_>,
         interruption: &Interruption,
-    ) -> Result<Option<String>, Failure> {
+    ) -> Result<Option<String>, Fault> {
         use DeploymentKind::{Announcement, Barrier};
         // A question or the checks of earlier stages may have taken long, and conditions cover only the written keys.
         let reading = self.repeat(async || State::read(self.client, plan.stage).await);
-        let now = interruption.unless(reading).await.map_err(Failure::new)??;
+        let now = interruption.unless(reading).await.map_err(Fault::new)??;
         if now.fingerprint() != plan.state.fingerprint() {
-            return Err(Failure::new(
-                "the prefix has changed since the plan was made; run the command again",
-            ));
+            let changed = Diagnostic::new("the prefix has changed since the plan was made");
+            return Err(changed.with_remedy(Remedy::Repeat).into());
         }
         let after = |previous: Option<&Deployment>, kind, message: &str| DeploymentRequest {
             previous: previous.map(|it| it.id.clone()),
@@ -87,7 +88,7 @@ impl Writer<'_> {
                 .write_empty(plan, &after(Some(&last), Barrier, DeploymentKind::BARRIER_MESSAGE))
                 .await?;
         }
-        interruption.unless(self.await_barrier(&last)).await.map_err(Failure::new)??;
+        interruption.unless(self.await_barrier(&last)).await.map_err(Fault::new)??;
         Ok(Some(last.id))
     }
 
@@ -96,27 +97,26 @@ impl Writer<'_> {
         &self,
         plan: &Plan<'_>,
         request: &DeploymentRequest,
-    ) -> Result<Deployment, Failure> {
+    ) -> Result<Deployment, Fault> {
         self.deploy(plan.prefix(), request)
             .await
-            .map_err(|failure| Failure::new(failure.to_string()))
+            .map_err(|failure| Fault::from(failure).exiting_with(FAILED))
     }
 
     /// Edges get no modes, and `--wait=90%` would leave the secret open on the other nodes.
-    async fn await_barrier(&self, Deployment { prefix, id, .. }: &Deployment) -> CommandResult {
+    async fn await_barrier(&self, Deployment { prefix, id, .. }: &Deployment) -> Result<(), Fault> {
         self.report(prefix, &Event::AwaitingModes { id });
         let is_done = |found: &Delivery| Count::of_nodes(&found.nodes).is_complete();
-        let found =
-            delivery::wait(self.client, (prefix, id), self.options.timeout, is_done).await?;
+        let found = delivery::wait(*self, (prefix, id), self.options.timeout, is_done).await?;
         if is_done(&found) {
             return Ok(());
         }
-        Err(Failure::new(format!(
-            "not all nodes have confirmed the narrower modes after the --timeout of {} ({}); run the command again once \
-             they are back or removed",
+        let cause = format!(
+            "not all nodes have confirmed the narrower modes within {} ({}); they must be back or removed",
             self.options.timeout,
             delivery::lacking_nodes(&found.nodes).join(", ")
-        )))
+        );
+        Err(Diagnostic::new(cause).with_remedy(Remedy::Repeat).into())
     }
 
     /// Returns the undo. If there is none, the reason is printed.
@@ -134,23 +134,28 @@ impl Writer<'_> {
             Ok(undo) => {
                 self.report(prefix, &Event::Undone { id, by: &undo.id });
                 self.note_kept_modes(plan, "its history has the undone values");
-                note_kept_schemas(deployment, &undo);
+                self.note_kept_schemas(deployment, &undo);
                 return Some(
                     older_nodes::with_intent(self.client, undo.clone()).await.unwrap_or(undo),
                 );
             }
             Err(failure) => failure,
         };
-        output::notice(format_args!("cannot undo {id}, which may still be in use: {failure}"));
-        if !may_be_written(&failure) {
+        let is_refused = matches!(failure, WriteFailure::Refused(_));
+        let fault = Fault::from(failure);
+        self.reporter
+            .fault(&fault.map_cause(|cause| {
+                format!("cannot undo {id}, which may still be in use: {cause}")
+            }));
+        if is_refused {
             self.report(prefix, &Event::NotUndone { id });
-            self.mark_failed(plan, id).await.unwrap_or_else(output::notice);
+            self.mark_failed(plan, id).await.unwrap_or_else(|fault| self.reporter.fault(&fault));
         }
         None
     }
 
     /// A stage that keeps the values of a failed rollout must not look healthy, even if its own check has passed.
-    async fn mark_failed(&self, plan: &Plan<'_>, id: &str) -> CommandResult {
+    async fn mark_failed(&self, plan: &Plan<'_>, id: &str) -> Result<(), Fault> {
         let found = self.client.delivery(plan.prefix(), Some(id), false).await?.deployment;
         if found.is_none_or(|found| found.state != DeploymentState::Undone) {
             self.client.set_deployment_state(plan.prefix(), id, DeploymentState::Failed).await?;
@@ -160,13 +165,13 @@ impl Writer<'_> {
         }
         Ok(())
     }
-}
 
-pub(super) fn note_kept_schemas(undone: &Deployment, undo: &Deployment) {
-    for pattern in undone.schemas().iter().filter(|pattern| !undo.schemas().contains(pattern)) {
-        output::notice(format_args!(
+    pub(super) fn note_kept_schemas(&self, undone: &Deployment, undo: &Deployment) {
+        for pattern in undone.schemas().iter().filter(|pattern| !undo.schemas().contains(pattern)) {
+            self.reporter.notice(format!(
             "the schema of {pattern} was not undone: it has changed since, or you may not change it"
         ));
+        }
     }
 }
 

@@ -18,12 +18,12 @@ pub(super) async fn run(
 ) -> CommandResult {
     let (Deployment { prefix, id, .. }, Writer { client, options, .. }) = (deployment, writer);
     if let Some(share) = options.wait {
-        delivery::wait(client, (prefix, id), options.timeout, |found| share.is_reached(found))
+        delivery::wait(writer, (prefix, id), options.timeout, |found| share.is_reached(found))
             .await?;
     }
     let found = client.full().delivery(prefix, Some(id), true).await?;
     let deployment = found.deployment.as_ref().unwrap_or(deployment);
-    output::even_if_closed(if writer.remote.json {
+    output::even_if_closed(if writer.reporter.is_json {
         output::report_json(&found)
     } else {
         print(deployment, &found)

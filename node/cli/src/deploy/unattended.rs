@@ -5,29 +5,29 @@ use std::path::Path;
 
 use kvs_client::Client;
 use kvs_config::Duration;
+use kvs_formats::diagnostic::Audience;
 use serde::{Deserialize, Serialize};
 
 use super::delivery::WaitOptions;
 use super::git::Git;
 use super::interruption::Interruption;
+use super::manifest;
 use super::plan::Plan;
-use super::refusals::{self, Allowed, AllowedAccess};
-use super::review::{self, Origin, Review};
-use super::rollout::Rollout;
+use super::refusals::{Allowed, AllowedAccess};
+use super::reporter::Reporter;
+use super::review::{Origin, Review};
+use super::run::{Run, Supervisor};
 use super::source::{Purpose, SourceOptions, read_manifest};
 use super::state::Caller;
 use super::target::{Target, parse_prefix};
 use super::writer::Writer;
-use super::{access, manifest};
+use crate::block_on;
+use crate::fault::Fault;
 use crate::import::folder::Secrets;
-use crate::remote::Remote;
-use crate::{Failure, block_on, output};
 
 /// The caller tries again, and the next run continues where this one has ended.
 const WAIT: WaitOptions = WaitOptions { wait: None, timeout: Duration::seconds(3) };
 const TIMEOUT: Duration = Duration::seconds(20);
-/// The keys that a message names.
-const NAMED: usize = 5;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Request {
@@ -67,112 +67,64 @@ impl Request {
     pub fn run(&self, folder: &Path, client: &Client) -> Outcome {
         let mut outcome = Outcome::Failed(format!("the node has not answered within {TIMEOUT}"));
         let ended = block_on(async {
-            let applying = output::with_notices(Box::pin(self.apply(folder, client)));
-            if let Ok((result, printed)) = tokio::time::timeout(TIMEOUT.into(), applying).await {
-                outcome = result?;
-                if let Outcome::Equal { notices, .. } = &mut outcome {
-                    *notices = printed;
-                }
+            let applying = Box::pin(self.apply(folder, client));
+            if let Ok(Ok(ended) | Err(ended)) = tokio::time::timeout(TIMEOUT.into(), applying).await
+            {
+                outcome = ended;
             }
             Ok(())
         });
         ended.map_or_else(|failure| Outcome::Failed(failure.to_string()), |()| outcome)
     }
 
-    async fn apply(&self, folder: &Path, client: &Client) -> Result<Outcome, Failure> {
-        let target = match self.read(folder) {
-            Ok(target) => target,
-            Err(invalid) => return Ok(Outcome::Refused(invalid.to_string())),
-        };
+    /// An error is an outcome that has ended the run early.
+    async fn apply(&self, folder: &Path, client: &Client) -> Result<Outcome, Outcome> {
+        let reporter = &Reporter::of_resource();
+        let target = &self.read(folder, reporter).map_err(Permission::refusal)?;
         if target.has_instances() {
-            output::notice("`instances` has no effect here, since only `kvs apply` runs checks");
+            reporter.notice("`instances` has no effect here, since only `kvs apply` runs checks");
         }
-        let (remote, origin, message) =
-            (&Remote::default(), &Origin::Files(Git::NotInstalled), &self.message);
-        let (caller, allowed) = (Caller::read(client).await?, self.allowed());
         let review = Review {
             client,
-            remote,
-            target: &target,
-            origin,
-            caller,
-            allowed,
-            message: Some(message),
+            reporter,
+            target,
+            origin: &Origin::Files(Git::NotInstalled),
+            caller: Caller::read(client).await.map_err(Fault::from)?,
+            allowed: self.allowed(),
+            message: Some(&self.message),
+            shows_plan: false,
         };
-        let states = review.read_states().await?;
-        let plans = &review.plans(&states).await;
-        let changed = plans.iter().any(|plan| !plan.is_empty());
-        let existing =
-            plans.iter().flat_map(|plan| &plan.changes).filter_map(|change| change.before);
-        let replaced: Vec<_> = existing.map(|item| item.key.clone()).collect();
-        let is_permitted = match self.permitted {
-            Permitted::Nothing => !changed,
-            Permitted::NewKeys => replaced.is_empty(),
-            Permitted::Everything => true,
-        };
-        if !is_permitted {
-            return Ok(Outcome::NotPermitted(replaced));
-        }
-        if let Err(refusal) =
-            review::refuse(self.reasons(&review, plans).await?, "Nothing was changed.")
-        {
-            return Ok(Outcome::Refused(refusal.to_string()));
-        }
-        let (writer, interruption) =
-            (Writer { client, remote, options: WAIT }, Interruption::never());
-        Box::pin(Rollout { writer, plans, message, commit: None, check: None, interruption }.run())
-            .await?;
-        let deployment = client.full().delivery(&self.prefix, None, false).await?.current;
-        let keys = target.stages.iter().map(|stage| stage.values.len()).sum();
-        Ok(Outcome::Equal { deployment, keys, changed, notices: Vec::new() })
+        let writer = Writer { client, reporter, options: WAIT };
+        let mut permission = Permission { permitted: self.permitted, has_changes: false };
+        Run { review, writer, check: None, records_commit: false }.apply(&mut permission).await?;
+        let delivery = client.full().delivery(&self.prefix, None, false).await;
+        Ok(Outcome::Equal {
+            deployment: delivery.map_err(Fault::from)?.current,
+            keys: target.stages.iter().map(|stage| stage.values.len()).sum(),
+            changed: permission.has_changes,
+            notices: reporter.notices(),
+        })
     }
 
-    /// Those of the command, and what its user would have seen in the plan.
-    async fn reasons(
-        &self,
-        review: &Review<'_>,
-        plans: &[Plan<'_>],
-    ) -> Result<Vec<String>, Failure> {
-        let mut reasons = review.reasons(plans, None).await?;
-        for plan in plans {
-            if reasons.is_empty() && !self.allows_wider_access {
-                reasons.extend(access::renamed_secret(plan, |_, _| true));
-            }
-            let deleted: Vec<_> = plan
-                .changes
-                .iter()
-                .filter(|it| it.after.is_none())
-                .map(|it| it.key)
-                .take(NAMED)
-                .collect();
-            if !self.allows_mass_delete
-                && !deleted.is_empty()
-                && refusals::mass_delete(plan).is_some()
-            {
-                reasons.push(format!("the keys without a file include {}", deleted.join(", ")));
-            }
-        }
-        Ok(reasons)
-    }
-
-    fn read(&self, folder: &Path) -> Result<Target, Failure> {
-        let (prefix, name) = (parse_prefix(&self.prefix).map_err(Failure::new)?, manifest::NAME);
+    fn read(&self, folder: &Path, reporter: &Reporter) -> Result<Target, Fault> {
+        let (prefix, name) = (parse_prefix(&self.prefix).map_err(Fault::new)?, manifest::NAME);
         let manifest = read_manifest(folder)?;
         // Nobody sees a plan here, so a forgotten manifest would silently rename the keys, and leave secrets without their modes.
         if !folder.join(name).exists() {
-            return Err(Failure::new(format!(
+            return Err(Fault::new(format!(
                 "there is no {name} among the files; one with `merge: true` parses them"
             )));
         }
         if manifest.secrets != Secrets::Ordinary {
-            return Err(Failure::new(format!(
+            return Err(Fault::new(format!(
                 "{name}: there is no key of SOPS here; remove `read.sops`, and provide decrypted files"
             )));
         }
         let source = SourceOptions::of_one_stage(&manifest, prefix, self.stage.clone());
-        let target = source.read(folder, &Git::NotInstalled, Purpose::Deployment, false)?;
+        let target =
+            source.read(folder, &Git::NotInstalled, Purpose::Deployment, false, reporter)?;
         match target.stages.iter().find(|stage| stage.prefix != self.prefix) {
-            Some(other) => Err(Failure::new(format!(
+            Some(other) => Err(Fault::new(format!(
                 "{name}: the stage has the prefix {}, and not {}",
                 other.prefix, self.prefix
             ))),
@@ -189,5 +141,48 @@ impl Request {
             unreachable_sites: true,
             access,
         }
+    }
+}
+
+impl From<Fault> for Outcome {
+    fn from(fault: Fault) -> Self {
+        Self::Failed(fault.message(Audience::Resource))
+    }
+}
+
+/// Decides in place of a person.
+struct Permission {
+    permitted: Permitted,
+    has_changes: bool,
+}
+
+impl Supervisor for Permission {
+    type Stop = Outcome;
+
+    async fn inspect(&mut self, plans: &[Plan<'_>]) -> Result<(), Outcome> {
+        self.has_changes = plans.iter().any(|plan| !plan.is_empty());
+        let existing = plans.iter().flat_map(|plan| &plan.changes).filter_map(|it| it.before);
+        let replaced: Vec<_> = existing.map(|item| item.key.clone()).collect();
+        let is_permitted = match self.permitted {
+            Permitted::Nothing => !self.has_changes,
+            Permitted::NewKeys => replaced.is_empty(),
+            Permitted::Everything => true,
+        };
+        if is_permitted { Ok(()) } else { Err(Outcome::NotPermitted(replaced)) }
+    }
+
+    fn refusal(reasons: Fault) -> Outcome {
+        Outcome::Refused(reasons.message(Audience::Resource))
+    }
+
+    fn confirm(&self, _: &[Plan<'_>]) -> Result<(), Outcome> {
+        Ok(())
+    }
+
+    async fn watch(
+        &self,
+        rollout: impl AsyncFnOnce(Interruption) -> Result<(), Fault>,
+    ) -> Result<(), Outcome> {
+        Ok(rollout(Interruption::never()).await?)
     }
 }

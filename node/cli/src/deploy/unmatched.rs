@@ -4,17 +4,23 @@ use kvs_schema::KeyPattern;
 use kvs_types::Key;
 
 use super::manifest::{self, Manifest};
+use super::reporter::Reporter;
 use super::review;
 use super::target::{FileValue, Stage, below, name_below};
-use crate::{CommandResult, output};
+use crate::fault::Fault;
 
 /// Whether a mode or schema, given by its whole key or pattern, applies to a key.
 type Applies = fn(&str, &str) -> bool;
 
 /// Refuses those that miss a key only by an extension or name a field within a value, and reports the others.
-pub(super) fn check(manifest: &Manifest, stages: &[Stage]) -> CommandResult {
-    let modes = manifest.modes.keys().map(|name| judge("mode", name, is_covered, stages));
-    let schemas = manifest.schemas.keys().map(|name| judge("schema", name, is_matched, stages));
+pub(super) fn check(
+    manifest: &Manifest,
+    stages: &[Stage],
+    reporter: &Reporter,
+) -> Result<(), Fault> {
+    let modes = manifest.modes.keys().map(|name| judge("mode", name, is_covered, stages, reporter));
+    let schemas =
+        manifest.schemas.keys().map(|name| judge("schema", name, is_matched, stages, reporter));
     let rules = manifest
         .modes
         .keys()
@@ -25,7 +31,7 @@ pub(super) fn check(manifest: &Manifest, stages: &[Stage]) -> CommandResult {
         .collect();
     // Earlier releases have accepted such a manifest.
     if !manifest.merges {
-        reasons.drain(..).for_each(output::notice);
+        reasons.drain(..).for_each(|reason| reporter.notice(reason));
     }
     reasons.extend(modes.chain(schemas).flatten());
     review::refuse(reasons, "Correct the manifest.")
@@ -48,8 +54,14 @@ fn of_field(kind: &str, name: &str, stage: &Stage) -> Option<String> {
     ))
 }
 
-/// Returns the reason to refuse the rule, or prints a notice if it is only unused.
-fn judge(kind: &str, name: &str, applies: Applies, stages: &[Stage]) -> Option<String> {
+/// Returns the reason to refuse the rule, or gives a notice if it is only unused.
+fn judge(
+    kind: &str,
+    name: &str,
+    applies: Applies,
+    stages: &[Stage],
+    reporter: &Reporter,
+) -> Option<String> {
     let find = |name: &str, shorten: fn(&str) -> &str| {
         stages.iter().find_map(|stage| {
             let rule = below(&stage.prefix, name);
@@ -77,7 +89,7 @@ fn judge(kind: &str, name: &str, applies: Applies, stages: &[Stage]) -> Option<S
     let shown = if name.is_empty() { "." } else { name };
     let problem = format!("{}: the {kind} of {shown} applies to no key", manifest::NAME);
     let Some(key) = find(stem(name), whole).or_else(|| find(name, stem)) else {
-        output::notice(problem);
+        reporter.notice(problem);
         return None;
     };
     Some(format!(

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use kvs_client::JSON_CONTENT_TYPE;
+use kvs_formats::diagnostic::Diagnostic;
 use kvs_formats::import::{Position, Syntax};
 use kvs_schema::{KeyPattern, Schema, Violation};
 use kvs_system::text;
@@ -49,7 +50,7 @@ pub(super) fn of_plan(plan: &Plan<'_>) -> BTreeMap<String, String> {
 
 /// A node would apply the schema of a split map to each of its fields. So such a schema leaves the stage, and checks the
 /// whole map here. Returns the violations.
-pub(super) fn of_split_maps(stage: &mut Stage, notes: &mut BTreeSet<String>) -> Vec<String> {
+pub(super) fn of_split_maps(stage: &mut Stage, notes: &mut BTreeSet<Diagnostic>) -> Vec<String> {
     let (values, mut reasons) = (&stage.values, Vec::new());
     stage.schemas.retain(|text, json| {
         let Some((pattern, schema)) = compile((text, json)).filter(|_| describes_map(json)) else {
@@ -80,7 +81,7 @@ pub(super) fn of_split_maps(stage: &mut Stage, notes: &mut BTreeSet<String>) -> 
         notes.insert(format!(
             "{text} is split into keys, so its schema checks the files, but no direct writes; if the node has it from an \
              earlier deployment, remove it with `kvs schema delete`"
-        ));
+        ).into());
         false
     });
     reasons

@@ -9,9 +9,9 @@ use tokio::time::{Instant, sleep};
 use super::delivery::{self, Count, Share, WaitOptions, is_passing};
 use super::exit;
 use super::progress::Event;
+use super::reporter::Reporter;
+use crate::fault::Fault;
 use crate::format::shell_word;
-use crate::remote::Remote;
-use crate::{Failure, output};
 
 /// For how long a request is repeated at most. A node restarts within this time.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -24,8 +24,24 @@ const UNDO_WAIT: kvs_config::Duration = kvs_config::Duration::seconds(5);
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Writer<'a> {
     pub(crate) client: &'a Client,
-    pub(crate) remote: &'a Remote,
+    pub(crate) reporter: &'a Reporter,
     pub(crate) options: WaitOptions,
+}
+
+/// Why a deployment was not confirmed.
+#[derive(Debug)]
+pub(crate) enum WriteFailure {
+    /// Nothing was written.
+    Refused(Fault),
+    MayBeWritten(Fault),
+}
+
+impl From<WriteFailure> for Fault {
+    fn from(
+        (WriteFailure::Refused(fault) | WriteFailure::MayBeWritten(fault)): WriteFailure,
+    ) -> Self {
+        fault
+    }
 }
 
 /// A new id of a deployment or a rollout.
@@ -34,12 +50,11 @@ pub fn new_id(kind: char) -> String {
 }
 
 impl Writer<'_> {
-    /// Nothing was written if this fails, unless [`may_be_written`] holds.
     pub(super) async fn deploy(
         &self,
         prefix: &str,
         request: &DeploymentRequest,
-    ) -> Result<Deployment, Failure> {
+    ) -> Result<Deployment, WriteFailure> {
         let (id, mut may_be_written) = (&request.id, false);
         let sending = self.repeat(async || {
             let result = self.client.full().deploy(prefix, request).await;
@@ -50,10 +65,8 @@ impl Writer<'_> {
             Ok(deployment) => return Ok(deployment),
             // The prefix asks for more copies than the write has got.
             Err(ClientError::UnexpectedAnswer { status: 202, detail, .. }) => {
-                return Err(Failure::with_code(
-                    format!("{prefix}: {id} was written, but {detail}"),
-                    exit::UNCONFIRMED,
-                ));
+                let cause = format!("{prefix}: {id} was written, but {detail}");
+                return Err(WriteFailure::MayBeWritten(Fault::with_code(cause, exit::UNCONFIRMED)));
             }
             Err(error) if may_be_written => error,
             Err(error) => return Err(refused(prefix, error)),
@@ -70,11 +83,12 @@ impl Writer<'_> {
                 Err(refused(prefix, error))
             }
             Err(_) => {
-                let (reason, list) = (Failure::from(error), self.command("list", prefix));
-                let text = format!(
-                    "{prefix}: it is unknown whether {id} was written: {reason}. To find out: {list}"
-                );
-                Err(Failure::with_code(text, exit::UNKNOWN))
+                let fault = Fault::from(error).map_cause(|cause| {
+                    format!("{prefix}: it is unknown whether {id} was written: {cause}")
+                });
+                let fault =
+                    fault.followed_by(format!("To find out: {}", self.command("list", prefix)));
+                Err(WriteFailure::MayBeWritten(fault.exiting_with(exit::UNKNOWN)))
             }
         }
     }
@@ -108,23 +122,22 @@ impl Writer<'_> {
         &self,
         deployment: &Deployment,
         share: Share,
-    ) -> Result<Delivery, Failure> {
+    ) -> Result<Delivery, Fault> {
         let Deployment { prefix, id, .. } = deployment;
-        let unconfirmed = |reason: String| {
+        let unconfirmed = |reason: &str| {
             let status = self.command("status", prefix);
-            Failure::with_code(
-                format!("{prefix}: {id} was written, but {reason}; see: {status}"),
-                exit::UNCONFIRMED,
-            )
+            format!("{prefix}: {id} was written, but {reason}; see: {status}")
         };
-        let waiting = delivery::wait(self.client, (prefix, id), self.options.timeout, |found| {
+        let waiting = delivery::wait(*self, (prefix, id), self.options.timeout, |found| {
             share.is_reached(found)
         });
-        let found = waiting
-            .await
-            .map_err(|reason| unconfirmed(format!("its delivery is unknown: {reason}")))?;
+        let found = waiting.await.map_err(|fault| {
+            let fault =
+                fault.map_cause(|cause| unconfirmed(&format!("its delivery is unknown: {cause}")));
+            fault.exiting_with(exit::UNCONFIRMED)
+        })?;
         if let Some(reason) = delivery::overtaking(&found) {
-            return Err(Failure::with_code(format!("{prefix}: {reason}"), exit::UNKNOWN));
+            return Err(Fault::with_code(format!("{prefix}: {reason}"), exit::UNKNOWN));
         }
         let (nodes, edges) = (Count::of_nodes(&found.nodes), Count::of_edges(&found));
         let lacking =
@@ -142,10 +155,8 @@ impl Writer<'_> {
         if is_reached {
             return Ok(found);
         }
-        Err(unconfirmed(format!(
-            "is not confirmed after the --timeout of {}",
-            self.options.timeout
-        )))
+        let reason = format!("is not confirmed after the --timeout of {}", self.options.timeout);
+        Err(Fault::with_code(unconfirmed(&reason), exit::UNCONFIRMED))
     }
 
     /// Waits briefly for the nodes and edges that have confirmed a bad deployment, and warns if one lacks its undo. That
@@ -158,7 +169,7 @@ impl Writer<'_> {
         let Deployment { prefix, id, .. } = undo;
         let lagging = |found: &Delivery| delivery::last_confirming(found, &bad.id);
         let timeout = self.options.timeout.min(UNDO_WAIT);
-        let found = delivery::wait(self.client, (prefix, id), timeout, |it| lagging(it).is_empty());
+        let found = delivery::wait(*self, (prefix, id), timeout, |it| lagging(it).is_empty());
         let found = found.await.ok()?;
         Box::pin(self.report_refusals(&found)).await;
         let names = Some(lagging(&found)).filter(|names| !names.is_empty())?;
@@ -174,25 +185,20 @@ impl Writer<'_> {
         match self.client.full().delivery(prefix, Some(id), true).await {
             Ok(found) if found.withheld.is_empty() => {}
             Ok(found) => self.report(prefix, &Event::Withheld { id, edges: &found.withheld }),
-            Err(error) => output::notice(format_args!(
+            Err(error) => self.reporter.notice(format!(
                 "cannot find out whether all edges may read the keys of {id}: {error}"
             )),
         }
     }
 
     pub(super) fn report(&self, prefix: &str, event: &Event<'_>) {
-        event.print(prefix, self.remote.json);
+        self.reporter.event(prefix, event);
     }
 
     /// A command of `kvs deployment` to suggest.
     pub(super) fn command(&self, action: &str, prefix: &str) -> String {
-        format!("kvs deployment {action} {}{}", shell_word(prefix), self.remote.to_options())
+        format!("kvs deployment {action} {}{}", shell_word(prefix), self.reporter.options)
     }
-}
-
-/// Whether a deployment may have been written despite this failure.
-pub(super) const fn may_be_written(failure: &Failure) -> bool {
-    matches!(failure.code(), exit::UNCONFIRMED | exit::UNKNOWN)
 }
 
 fn may_be_executed(error: &ClientError) -> bool {
@@ -205,7 +211,7 @@ fn may_be_executed(error: &ClientError) -> bool {
     }
 }
 
-fn refused(prefix: &str, error: ClientError) -> Failure {
-    Failure::for_key(prefix, error)
-        .map_reason(|reason| format!("{reason}; its values are unchanged"))
+fn refused(prefix: &str, error: ClientError) -> WriteFailure {
+    let fault = Fault::for_key(prefix, error);
+    WriteFailure::Refused(fault.map_cause(|cause| format!("{cause}; its values are unchanged")))
 }

@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, HashSet};
 use std::hash::BuildHasher as _;
 use std::mem;
 
-use kvs_formats::import::{Expiry, Record, Step};
+use kvs_formats::import::{Expiry, KeyWrite, Record};
 use kvs_system::text::escaped;
 use tokio::sync::{mpsc, oneshot};
 
+use super::files::Step;
 use super::source::{Progress, Source};
 use crate::{Failure, format};
 
@@ -98,7 +99,7 @@ fn read(mut source: Source, mut grouper: Grouper) -> Option<Skipped> {
     loop {
         match source.next() {
             Ok(None) => break,
-            Ok(Some(Step::Write { line, record, length })) => {
+            Ok(Some(Step::Entry(KeyWrite { line, record, length }))) => {
                 if let Expiry::At { millis, from_seconds: true } = record.expiry
                     && !mem::replace(&mut warned_of_seconds, true)
                 {

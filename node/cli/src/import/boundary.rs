@@ -3,6 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use kvs_formats::diagnostic::{Diagnostic, Remedy};
 use kvs_system::text::escaped;
 
 /// The Git repository of a folder without `.git`, or else the folder itself.
@@ -22,13 +23,16 @@ impl Boundary {
     }
 
     /// Refuses a path that leads outside. One that leads nowhere fails when it is read.
-    pub(crate) fn check(&self, path: &Path) -> io::Result<()> {
-        match path.canonicalize() {
-            Ok(target) if !self.contains(&target) => Err(io::Error::other(format!(
-                "it leads to {}, outside the folder; pass --follow-links to read it",
-                escaped(&target.to_string_lossy())
-            ))),
-            _ => Ok(()),
-        }
+    pub(crate) fn check(&self, path: &Path) -> Result<(), Diagnostic> {
+        let Some(target) = path.canonicalize().ok().filter(|target| !self.contains(target)) else {
+            return Ok(());
+        };
+        let cause =
+            format!("it leads to {}, outside the folder", escaped(&target.to_string_lossy()));
+        Err(Diagnostic::new(cause).with_remedy(Self::remedy()))
+    }
+
+    pub(super) fn remedy() -> Remedy {
+        Remedy::of_command("pass --follow-links to read it")
     }
 }

@@ -1,6 +1,7 @@
 //! Ways of writing a value that a common reader would silently misunderstand.
 
 use kvs_client::Value;
+use kvs_formats::diagnostic::{Diagnostic, Remedy};
 use kvs_formats::import::Format;
 use kvs_system::text::escaped;
 
@@ -23,16 +24,17 @@ impl Caveat {
     }
 
     /// `key` is an example.
-    pub(crate) fn describe(self, key: &str) -> String {
+    pub(crate) fn describe(self, key: &str) -> Diagnostic {
         let key = escaped(key);
         match self {
-            Self::Unparsed => format!(
-                "files such as {key} keep their extensions, so `bind` does not find their fields; --parse converts them"
-            ),
-            Self::Quoted => format!(
+            Self::Unparsed => Diagnostic::new(format!(
+                "files such as {key} keep their extensions, so `bind` does not find their fields"
+            ))
+            .with_remedy(Remedy::Parse),
+            Self::Quoted => Diagnostic::new(format!(
                 "Consul clients, such as Spring, get strings such as {key} with their quotation marks; give those a document \
                  that is not split"
-            ),
+            )),
         }
     }
 }

@@ -5,10 +5,11 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use kvs_formats::import::{Step, place};
+use kvs_formats::diagnostic::Diagnostic;
+use kvs_formats::import::KeyWrite;
 use kvs_system::text::escaped;
 
-use super::files::SourceFile;
+use super::files::{SourceFile, Step};
 
 /// Takes for each file the key that its values are at or below, unless it is left out. Returns for each whether that
 /// overlaps with a later one.
@@ -35,10 +36,10 @@ pub(super) struct Claims(HashMap<String, Arc<SourceFile>>);
 
 impl Claims {
     pub(super) fn check(&mut self, file: &Arc<SourceFile>, is_contested: bool, step: Step) -> Step {
-        let Step::Write { line, record, .. } = &step else { return step };
+        let Step::Entry(KeyWrite { line, record, .. }) = &step else { return step };
         if let Some(first) = self.0.get(&record.key).filter(|first| *first != file) {
-            let place = place(*line, &record.key);
-            return Step::Invalid(format!("{place}: {} gives the same key", escaped(&first.path)));
+            let cause = format!("{} gives the same key", escaped(&first.path));
+            return Step::Invalid(Diagnostic::new(cause).at_line(*line).of_key(&record.key));
         }
         if is_contested {
             self.0.insert(record.key.clone(), Arc::clone(file));

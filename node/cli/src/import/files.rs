@@ -8,11 +8,13 @@ use std::iter;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use kvs_formats::diagnostic::Diagnostic;
 use kvs_formats::export::{OWN_VALUE, VERBATIM_LIST};
 use kvs_formats::import::{
-    self, Content, Entry, Format, Found, Interrupted, Step, Syntax, check_checkout, repeated_name,
+    self, Content, Entry, Format, Interrupted, Item, KeyWrite, Syntax, Writes, checkout_fault,
+    first_repeated_name,
 };
-use kvs_system::text::{self, TextReader, escaped};
+use kvs_system::text::{self, TextReader};
 use kvs_types::secret;
 
 use super::claims::{self, Claims};
@@ -20,7 +22,7 @@ use super::layer::Naming;
 use super::reading::Reading;
 use super::sops::{self, Secrets};
 use super::walk::{self, Listed};
-use crate::Failure;
+use crate::fault::Fault;
 
 /// The largest value that a node can be configured to accept, in bytes.
 const MAX_VALUE: usize = 64 << 20;
@@ -30,7 +32,7 @@ const INSPECTED: usize = 1 << 20;
 /// The kind of a file that is left out instead of being decrypted.
 pub(super) const SKIPPED_SECRET: &str = "secret";
 
-pub(super) type Steps = Box<dyn Iterator<Item = Result<Step, Interrupted>>>;
+pub(super) type Step = Item<KeyWrite>;
 
 /// A file that gives keys.
 #[derive(Debug, PartialEq, Eq)]
@@ -57,10 +59,10 @@ pub(super) fn recognise(
     name: &str,
     text: &mut TextReader<'_>,
     reading: &Reading,
-) -> Result<Format, Failure> {
+) -> Result<Format, Fault> {
     Format::recognise(name, text, &reading.options, &reading.keys).map_err(|reason| {
         let formats = Format::ALL.map(Format::name).join(", ");
-        Failure::usage(format!(
+        Fault::usage(format!(
             "the format of {name} is not recognised: {reason}; name it with --from, which takes {formats}"
         ))
     })
@@ -73,19 +75,19 @@ pub(super) fn parse(
     format: Format,
     mut text: TextReader<'static>,
     reading: &Reading,
-) -> Result<Steps, String> {
+) -> Result<Writes, Diagnostic> {
     let most = reading.limits.map_or(INSPECTED, |limits| limits.bytes);
     let start = text.peek(most.saturating_add(1));
     if reading.is_strict() && start.len() > most {
         return Err(too_large(most));
     }
     let start = String::from_utf8_lossy(&start);
-    check_checkout(&start)?;
-    let doubt = (format == Format::Json).then(|| repeated_name(&start)).flatten();
+    checkout_fault(&start).map_or(Ok(()), Err)?;
+    let doubt = (format == Format::Json).then(|| first_repeated_name(&start)).flatten();
     let mut doubt = doubt.map(|message| Ok(reading.doubt(message)));
     if format == Format::Yaml && start.starts_with("$ANSIBLE_VAULT;") {
         doubt = Some(Ok(Step::Note(
-            "it is encrypted, and parsing joins its lines; store it verbatim instead".to_owned(),
+            "it is encrypted, and parsing joins its lines; store it verbatim instead".into(),
         )));
     } else if format == Format::Yaml && reading.layer.is_merged {
         if import::is_empty_yaml(&start) {
@@ -94,10 +96,10 @@ pub(super) fn parse(
         let advice =
             "yes, no, on and off are text here; write true or false, or add quotation marks";
         doubt = import::old_boolean(&start)
-            .map(|line| Ok(Step::Note(format!("line {line}: {advice}"))));
+            .map(|line| Ok(Step::Note(Diagnostic::new(advice).at_line(line as u64))));
     }
     let (remark, keys) = (reading.layer.secrets.remark(&start), reading.keys.clone());
-    let steps = import::read_below(above.to_owned(), format, text, &reading.options, keys);
+    let steps = import::writes(above.to_owned(), format, text, &reading.options, keys);
     Ok(Box::new(remark.map(Ok).or(doubt).into_iter().chain(steps)))
 }
 
@@ -129,32 +131,31 @@ pub(super) fn of_folder(
 }
 
 /// Makes an invalid step of the error that ends a file.
-pub(super) fn until_interrupted(steps: Result<Steps, String>) -> impl Iterator<Item = Step> {
+pub(super) fn until_interrupted(steps: Result<Writes, Diagnostic>) -> impl Iterator<Item = Step> {
     let mut steps = Some(steps.unwrap_or_else(|message| one(Step::Invalid(message))));
     iter::from_fn(move || {
         Some(steps.as_mut()?.next()?.unwrap_or_else(|Interrupted { error, .. }| {
             steps = None;
-            Step::Invalid(error.to_string())
+            Step::Invalid(error.into())
         }))
     })
 }
 
 /// Puts the name of the file before a message.
 pub(super) fn in_file(file: &str, step: Step) -> Step {
-    let placed = |message| format!("file {}: {message}", escaped(file));
     match step {
-        Step::Invalid(message) => Step::Invalid(placed(message)),
-        Step::Note(message) => Step::Note(placed(message)),
+        Step::Invalid(message) => Step::Invalid(message.in_file(file)),
+        Step::Note(message) => Step::Note(message.in_file(file)),
         other => other,
     }
 }
 
-fn one(step: Step) -> Steps {
+fn one(step: Step) -> Writes {
     Box::new(iter::once(Ok(step)))
 }
 
-fn too_large(most: usize) -> String {
-    format!("it is larger than the limit of {most} bytes")
+fn too_large(most: usize) -> Diagnostic {
+    format!("it is larger than the limit of {most} bytes").into()
 }
 
 fn verbatim_names(root: &Path) -> io::Result<HashSet<String>> {
@@ -175,8 +176,8 @@ struct Folder {
 }
 
 impl Folder {
-    fn read(&self, name: &str, is_secret: bool) -> Result<Steps, String> {
-        let file = File::open(self.root.join(name)).map_err(|error| error.to_string())?;
+    fn read(&self, name: &str, is_secret: bool) -> Result<Writes, Diagnostic> {
+        let file = File::open(self.root.join(name))?;
         if !is_secret {
             return self.convert(name, file);
         }
@@ -194,14 +195,14 @@ impl Folder {
         self.convert(name, Cursor::new(content))
     }
 
-    fn convert(&self, name: &str, file: impl Read + 'static) -> Result<Steps, String> {
+    fn convert(&self, name: &str, file: impl Read + 'static) -> Result<Writes, Diagnostic> {
         if self.is_verbatim(name) {
             return Ok(self.value(name, Content::untyped(self.bytes(file)?)));
         }
         let Some((format, stem)) = self.parsing(name) else {
             return self.store(name, &self.bytes(file)?);
         };
-        let text = TextReader::new(file).map_err(|error| error.to_string())?;
+        let text = TextReader::new(file)?;
         parse(&stem, format, text, &self.reading)
     }
 
@@ -257,27 +258,29 @@ impl Folder {
             || layer.verbatim.covers(Path::new(""), &layer.folder.join(name), false)
     }
 
-    fn bytes(&self, file: impl Read) -> Result<Vec<u8>, String> {
+    fn bytes(&self, file: impl Read) -> Result<Vec<u8>, Diagnostic> {
         let most = self.reading.limits.map_or(MAX_VALUE, |limits| limits.bytes);
         let mut bytes = Vec::new();
         let mut start = file.take(u64::try_from(most).unwrap_or(u64::MAX).saturating_add(1));
-        start.read_to_end(&mut bytes).map_err(|error| error.to_string())?;
+        start.read_to_end(&mut bytes)?;
         if bytes.len() > most { Err(too_large(most)) } else { Ok(bytes) }
     }
 
     /// A file that is one value, as it was written.
-    fn store(&self, name: &str, bytes: &[u8]) -> Result<Steps, String> {
-        let content = Content::of_file(name, bytes).map_err(|reason| {
-            format!("{reason} (a file that is meant like this belongs in {VERBATIM_LIST})")
+    fn store(&self, name: &str, bytes: &[u8]) -> Result<Writes, Diagnostic> {
+        let content = Content::of_file_within(name, bytes, None).map_err(|mut invalid| {
+            invalid.cause +=
+                &format!(" (a file that is meant like this belongs in {VERBATIM_LIST})");
+            invalid
         })?;
         let remark = match &content {
             Content::Json(_) | Content::SpacedJson(_) if Syntax::of_name(name).is_some() => {
                 let json = String::from_utf8_lossy(content.as_bytes());
-                repeated_name(&json).map(|message| self.reading.doubt(message))
+                first_repeated_name(&json).map(|message| self.reading.doubt(message))
             }
             Content::Bytes(bytes) if matches!(**bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) => {
                 let message = "it is UTF-16, which programs get as bytes; save it as UTF-8";
-                Some(self.reading.doubt(message.to_owned()))
+                Some(self.reading.doubt(message.into()))
             }
             _ => None,
         };
@@ -286,9 +289,9 @@ impl Folder {
         Ok(Box::new(remark.map(Ok).into_iter().chain(self.value(name, content))))
     }
 
-    fn value(&self, name: &str, content: Content) -> Steps {
-        let entry = Found::Entry(Entry::new(0, without_own_value(&self.named(name)), content));
-        Box::new(import::steps(Box::new(iter::once(Ok(entry))), self.reading.keys.clone()))
+    fn value(&self, name: &str, content: Content) -> Writes {
+        let entry = Entry::new(0, without_own_value(&self.named(name)), content);
+        one(import::write_of(entry, &self.reading.keys))
     }
 }
 

@@ -3,29 +3,27 @@
 //! The rules and options are those of `kvs import`, but strict: a file that is skipped would become a delete, so each one
 //! is either read, named in a note, or an error.
 
-mod discreet;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
-use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use kvs_client::Value;
-use kvs_formats::import::{Effect, Expiry, Record, Repeats, Step, place};
+use kvs_formats::diagnostic::Diagnostic;
+use kvs_formats::import::{Effect, Expiry, KeyWrite, Record, Repeats};
 use kvs_system::text::{TextReader, escaped};
 
-use self::discreet::without_values;
 pub use super::files::SourceFile;
-use super::files::{self, in_file, until_interrupted};
+use super::files::{self, Step, in_file, until_interrupted};
 pub use super::layer::{Layer, Naming, Patterns};
 use super::reading::Reading;
 pub use super::reading::{Limits, ReadOptions};
 pub use super::sops::Secrets;
-use super::source::unreadable;
 use crate::Failure;
+use crate::fault::Fault;
 
 /// The link that Kubernetes replaces to change all files of a mounted ConfigMap at once.
 const MOUNTED_DATA: &str = "..data";
@@ -53,6 +51,14 @@ pub struct Files {
     pub skipped: Vec<Arc<SourceFile>>,
 }
 
+/// [`Files`] with notes that are no sentences yet.
+#[derive(Debug, Default)]
+pub(crate) struct Loaded {
+    pub(crate) values: BTreeMap<String, FileValue>,
+    pub(crate) notes: Vec<Diagnostic>,
+    pub(crate) skipped: Vec<Arc<SourceFile>>,
+}
+
 #[derive(Clone, Debug)]
 pub struct FileValue {
     /// JSON may have white space around it, which a read omits: compare with [`crate::difference::is_same`].
@@ -66,19 +72,16 @@ pub struct FileValue {
 ///
 /// A folder without values is no error here, since one of several layers may be empty. See [`Files::require_values`].
 pub fn read(request: Request<'_>) -> Result<Files, Failure> {
-    read_in(request, request.path.is_dir().then_some((request.path, None)))
+    Ok(load(request, false)?.into())
 }
 
 /// Reads a file as if its folder had no others, so that its name is a part of its keys.
 pub fn read_member(request: Request<'_>) -> Result<Files, Failure> {
-    read_in(request, request.path.parent().map(|folder| (folder, request.path.file_name())))
+    Ok(load(request, true)?.into())
 }
 
-/// Reads a folder, or only the entry with a name in it. Without a folder, the path of the request is a single file.
-fn read_in(
-    request: Request<'_>,
-    folder: Option<(&Path, Option<&OsStr>)>,
-) -> Result<Files, Failure> {
+/// As [`read`] or [`read_member`].
+pub(crate) fn load(request: Request<'_>, is_member: bool) -> Result<Loaded, Fault> {
     let Request { path, prefix, options, limits, excluded, layer } = request;
     let reading = Reading {
         layer: layer.clone(),
@@ -87,29 +90,41 @@ fn read_in(
     let name = path.display().to_string();
     let prefix = reading.keys.key_above();
     let mut collector = Collector::new(prefix, limits);
+    let unreadable = |error| Fault::new(format!("cannot read {name}: {}", Diagnostic::from(error)));
+    let folder = if is_member {
+        path.parent().map(|folder| (folder, path.file_name()))
+    } else {
+        path.is_dir().then_some((path, None))
+    };
     if let Some((folder, only)) = folder {
         let excluded: Vec<_> =
             excluded.iter().filter_map(|path| path.canonicalize().ok()).collect();
         let mounted = || fs::read_link(folder.join(MOUNTED_DATA)).ok();
         let before = mounted();
         let steps = files::of_folder(folder, only, reading, &excluded);
-        for (file, step) in steps.map_err(|error| unreadable(&name, &error))? {
+        for (file, step) in steps.map_err(unreadable)? {
             collector.add(&file, step)?;
         }
         if mounted() != before {
-            return Err(Failure::new(format!("{name} changed while it was read; try again")));
+            return Err(Fault::new(format!("{name} changed while it was read; try again")));
         }
     } else {
         let text = File::open(path).and_then(TextReader::new);
-        let mut text = text.map_err(|error| unreadable(&name, &error))?;
+        let mut text = text.map_err(unreadable)?;
         let format =
             reading.format.map_or_else(|| files::recognise(&name, &mut text, &reading), Ok)?;
-        let file = Arc::new(SourceFile::new(name, Some((format, "")), &reading));
+        let file = Arc::new(SourceFile::new(name.clone(), Some((format, "")), &reading));
         for step in until_interrupted(files::parse("", format, text, &reading)) {
             collector.add(&file, step)?;
         }
     }
     collector.finish(layer.advice)
+}
+
+impl From<Loaded> for Files {
+    fn from(Loaded { values, notes, skipped }: Loaded) -> Self {
+        Self { values, notes: notes.iter().map(Diagnostic::to_string).collect(), skipped }
+    }
 }
 
 impl Files {
@@ -126,9 +141,9 @@ impl Files {
 struct Collector {
     prefix: String,
     limits: Limits,
-    files: Files,
+    files: Loaded,
     bytes: usize,
-    errors: Vec<String>,
+    errors: Vec<Diagnostic>,
     needs_advice: bool,
     /// Folds the errors that repeat within one file. Each invalid file is named.
     repeats: (String, Repeats),
@@ -141,15 +156,15 @@ impl Collector {
     }
 
     /// Fails at once if a limit is exceeded.
-    fn add(&mut self, source: &Arc<SourceFile>, step: Step) -> Result<(), Failure> {
+    fn add(&mut self, source: &Arc<SourceFile>, step: Step) -> Result<(), Fault> {
         let file = &source.path;
         let step = match step {
-            Step::Write { line, record, .. } => {
-                let place = place(line, &record.key);
+            Step::Entry(KeyWrite { line, record, .. }) => {
+                let key = record.key.clone();
                 let Err(reason) = self.insert(source, line, record) else {
                     return self.check_limits(file);
                 };
-                Step::Invalid(format!("{place}: {reason}"))
+                Step::Invalid(Diagnostic::new(reason).at_line(line).of_key(key))
             }
             Step::LeftOut { kind: files::SKIPPED_SECRET, .. } => {
                 self.files.skipped.push(Arc::clone(source));
@@ -157,20 +172,20 @@ impl Collector {
             }
             Step::LeftOut { name, .. } if is_bookkeeping(&name) => return Ok(()),
             Step::LeftOut { name, kind } if file.ends_with(&name) => {
-                Step::Note(format!("left out ({kind})"))
+                Step::Note(format!("left out ({kind})").into())
             }
             Step::LeftOut { name, kind } => {
-                Step::Note(format!("left out {} ({kind})", escaped(&name)))
+                Step::Note(format!("left out {} ({kind})", escaped(&name)).into())
             }
             other => other,
         };
         match in_file(file, step) {
-            Step::Note(message) => self.files.notes.push(without_values(message)),
+            Step::Note(message) => self.files.notes.push(message),
             Step::Invalid(message) => {
                 self.needs_advice |= source.secret.is_none();
-                self.refuse(file, without_values(message));
+                self.refuse(file, message);
             }
-            Step::Write { .. } | Step::LeftOut { .. } => {}
+            Step::Entry(_) | Step::LeftOut { .. } => {}
         }
         Ok(())
     }
@@ -196,7 +211,7 @@ impl Collector {
         Ok(())
     }
 
-    fn check_limits(&self, file: &str) -> Result<(), Failure> {
+    fn check_limits(&self, file: &str) -> Result<(), Fault> {
         let Limits { keys, bytes } = self.limits;
         let limit = if self.files.values.len() > keys {
             format!("{keys} keys")
@@ -205,27 +220,28 @@ impl Collector {
         } else {
             return Ok(());
         };
-        Err(Failure::new(format!("with {}, the files exceed the limit of {limit}", escaped(file))))
+        Err(Fault::new(format!("with {}, the files exceed the limit of {limit}", escaped(file))))
     }
 
-    fn refuse(&mut self, file: &str, message: String) {
+    fn refuse(&mut self, file: &str, message: Diagnostic) {
         if self.repeats.0 != file {
             let (_, earlier) =
                 std::mem::replace(&mut self.repeats, (file.to_owned(), Repeats::default()));
-            self.errors.extend(earlier.count_line());
+            self.errors.extend(earlier.count_line().map(Diagnostic::new));
         }
-        if self.repeats.1.add(&message) {
+        if self.repeats.1.admits(&message) {
             self.errors.push(message);
         }
     }
 
-    fn finish(mut self, advice: &str) -> Result<Files, Failure> {
-        self.errors.extend(self.repeats.1.count_line());
+    fn finish(mut self, advice: &str) -> Result<Loaded, Fault> {
+        self.errors.extend(self.repeats.1.count_line().map(Diagnostic::new));
         if self.errors.is_empty() {
-            Ok(self.files)
-        } else {
-            Err(Failure::new(self.errors.join("\n") + if self.needs_advice { advice } else { "" }))
+            return Ok(self.files);
         }
+        self.errors
+            .extend((self.needs_advice && !advice.is_empty()).then(|| advice.trim_start().into()));
+        Err(Fault::of_all(self.errors))
     }
 }
 

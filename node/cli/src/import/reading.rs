@@ -2,11 +2,13 @@
 
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use kvs_formats::import::{Decimal, Format, Keys, Options, Rename, Step};
+use kvs_formats::diagnostic::Diagnostic;
+use kvs_formats::import::{Decimal, Format, Keys, Options, Rename};
 
 use super::caveat::Caveat;
+use super::files::Step;
 use super::layer::Layer;
-use crate::Failure;
+use crate::fault::Fault;
 
 /// Options that say how files become keys and values.
 ///
@@ -100,11 +102,11 @@ impl Reading {
         options: ReadOptions,
         under: String,
         limits: Option<Limits>,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, Fault> {
         let (parses, caveat) = (options.parses(), options.caveat());
         let ReadOptions { from, parse: _, split, key, decimal, rename, follow_links } = options;
         let keys = Keys { under, renames: rename };
-        keys.check().map_err(|error| Failure::usage(format!("--under: {error}")))?;
+        keys.check().map_err(|error| Fault::usage(format!("--under: {error}")))?;
         let max_expansion = limits.map(|limits| limits.bytes);
         let options = Options { split, key_column: key, decimal, max_expansion };
         Ok(Self {
@@ -124,7 +126,7 @@ impl Reading {
     }
 
     /// A warning for an import, and an error for a strict reading.
-    pub(super) const fn doubt(&self, message: String) -> Step {
+    pub(super) const fn doubt(&self, message: Diagnostic) -> Step {
         if self.is_strict() { Step::Invalid(message) } else { Step::Note(message) }
     }
 }

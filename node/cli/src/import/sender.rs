@@ -10,7 +10,8 @@ use kvs_client::{
     Absence, BatchItem, BatchOutcome, BatchResult, Client, ClientError, Condition, Problem,
     PutOptions, Value,
 };
-use kvs_formats::import::{Effect, Expiry, Record, place};
+use kvs_formats::diagnostic::Diagnostic;
+use kvs_formats::import::{Effect, Expiry, Record};
 use kvs_system::text::escaped;
 use kvs_system::time::{Clock as _, SystemClock};
 use kvs_types::causes::with_root_cause;
@@ -314,8 +315,8 @@ impl Sender {
     }
 
     fn report(&self, queued: &QueuedRecord, message: &str) {
-        let place = place(queued.line, &queued.record.key);
-        self.progress.report_entry(&format!("{place}: {message}"));
+        let diagnostic = Diagnostic::new(message).at_line(queued.line).of_key(&queued.record.key);
+        self.progress.report_entry(&diagnostic);
     }
 }
 

@@ -5,9 +5,12 @@ use std::io::{self, Write as _};
 use std::process::{Command, Output, Stdio};
 use std::thread;
 
+use kvs_formats::diagnostic::{Diagnostic, Remedy};
+use kvs_formats::import::checkout_fault;
 use kvs_formats::import::sops::{ENCRYPTED, is_encrypted, plain_value};
-use kvs_formats::import::{Step, check_checkout};
 use kvs_system::text;
+
+use super::files::Step;
 
 const BYTE_ORDER_MARK: &str = "\u{feff}";
 
@@ -27,37 +30,39 @@ impl Secrets {
     pub(super) fn remark(self, text: &str) -> Option<Step> {
         is_encrypted(text).then(|| match self {
             Self::Ordinary => Step::Note(
-                "it is encrypted with SOPS, and programs get its ciphertext; `kvs apply` decrypts the files of a folder \
-                 `secrets` if kvs-apply.yaml has `read: {sops: true}`".to_owned(),
+                Diagnostic::new("it is encrypted with SOPS, and programs get its ciphertext")
+                    .with_remedy(Remedy::Decrypt),
             ),
-            Self::Decrypted | Self::Skipped => Step::Invalid("it is encrypted with SOPS; to decrypt it, move it into a folder `secrets`".to_owned()),
+            Self::Decrypted | Self::Skipped => Step::Invalid(
+                "it is encrypted with SOPS; to decrypt it, move it into a folder `secrets`".into(),
+            ),
         })
     }
 }
 
 /// The file as `sops` wrote it. The line endings of a checkout on Windows would make a `.env` file fail.
-fn ciphertext(bytes: &[u8]) -> Result<String, String> {
+fn ciphertext(bytes: &[u8]) -> Result<String, Diagnostic> {
     let text = text::decode(bytes).unwrap_or_default().replace("\r\n", "\n");
-    check_checkout(&text)?;
+    checkout_fault(&text).map_or(Ok(()), Err)?;
     if is_encrypted(&text) && text.matches(ENCRYPTED).count() == 1 {
-        return Err("`sops` has encrypted none of its values; check rules such as `encrypted_regex` in .sops.yaml".to_owned());
+        return Err("`sops` has encrypted none of its values; check rules such as `encrypted_regex` in .sops.yaml".into());
     }
     is_encrypted(&text).then_some(text).ok_or_else(|| {
         "it is among the secrets, but is not encrypted; run `sops encrypt --in-place` on it, or list it under `ignore` in \
-         kvs-apply.yaml if it is no value".to_owned()
+         kvs-apply.yaml if it is no value".into()
     })
 }
 
 /// Refuses a file that certainly cannot be decrypted.
-pub(super) fn check_without_key(name: &str, bytes: &[u8]) -> Result<(), String> {
+pub(super) fn check_without_key(name: &str, bytes: &[u8]) -> Result<(), Diagnostic> {
     let Some(place) = plain_value(name, &ciphertext(bytes)?) else { return Ok(()) };
     Err(format!(
         "{place}: the value is not encrypted, as if it was added by hand; remove it, and add it with `sops edit`"
-    ))
+    ).into())
 }
 
 /// Returns the content of a file.
-pub(super) fn decrypt(name: &str, bytes: &[u8]) -> Result<Vec<u8>, String> {
+pub(super) fn decrypt(name: &str, bytes: &[u8]) -> Result<Vec<u8>, Diagnostic> {
     let text = ciphertext(bytes)?;
     match decrypt_text(name, &text) {
         // If a `.env` file had this mark when it was encrypted, it is a part of the first name.
@@ -70,7 +75,7 @@ pub(super) fn decrypt(name: &str, bytes: &[u8]) -> Result<Vec<u8>, String> {
 
 /// Refuses a variable that SOPS means otherwise than it would be read, since no plan shows what has become of a password.
 /// SOPS has no comments within a line, and writes a line break as `\n`.
-pub(super) fn check_variables(content: &[u8]) -> Result<(), String> {
+pub(super) fn check_variables(content: &[u8]) -> Result<(), Diagnostic> {
     let is_ambiguous = |line: &str| {
         let value =
             line.split_once('=').filter(|_| !line.starts_with('#')).map_or("", |(_, value)| value);
@@ -80,14 +85,13 @@ pub(super) fn check_variables(content: &[u8]) -> Result<(), String> {
     let Some(at) = String::from_utf8_lossy(content).lines().position(is_ambiguous) else {
         return Ok(());
     };
-    Err(format!(
-        "line {}: ` #` and line breaks are ambiguous here; put the value in double quotes with `sops edit`",
-        at + 1
-    ))
+    let cause =
+        "` #` and line breaks are ambiguous here; put the value in double quotes with `sops edit`";
+    Err(Diagnostic::new(cause).at_line(at as u64 + 1))
 }
 
 /// Refuses a line that may be only a password. It would become the name of a key, and names are never hidden.
-pub(super) fn check_properties(content: &[u8]) -> Result<(), String> {
+pub(super) fn check_properties(content: &[u8]) -> Result<(), Diagnostic> {
     let mut continues = false;
     let is_bare = |line: &str| {
         let is_first = !continues;
@@ -99,12 +103,13 @@ pub(super) fn check_properties(content: &[u8]) -> Result<(), String> {
     };
     let text = text::decode(content).unwrap_or_default();
     let Some(at) = text.lines().map(str::trim_start).position(is_bare) else { return Ok(()) };
-    Err(format!("line {}: it has no `=` or `:`; write it as NAME=VALUE with `sops edit`", at + 1))
+    Err(Diagnostic::new("it has no `=` or `:`; write it as NAME=VALUE with `sops edit`")
+        .at_line(at as u64 + 1))
 }
 
 /// The extension of `name` selects the format. The errors of `sops` can quote values and their hashes, so only its exit code
 /// is used, as defined in its `cmd/sops/codes`.
-fn decrypt_text(name: &str, ciphertext: &str) -> Result<Vec<u8>, String> {
+fn decrypt_text(name: &str, ciphertext: &str) -> Result<Vec<u8>, Diagnostic> {
     let Output { status, stdout, .. } = run(name, ciphertext).map_err(|error| {
         format!(
             "cannot run `sops` to decrypt it: {error}; install it, or use `kvs plan --skip-secrets`"
@@ -113,10 +118,10 @@ fn decrypt_text(name: &str, ciphertext: &str) -> Result<Vec<u8>, String> {
     Err(match status.code() {
         Some(0) => return Ok(stdout),
         Some(128) => "`sops` has no key that decrypts it; provide one, such as with SOPS_AGE_KEY_FILE, or use `kvs plan \
-                      --skip-secrets`".to_owned(),
+                      --skip-secrets`".into(),
         Some(24 | 25 | 51 | 52) => "it was changed without `sops`, such as by hand or by a merge; take an earlier version \
-                                    from Git, and repeat the change with `sops edit`".to_owned(),
-        _ => format!("`sops` has failed ({status}); it must be version 3.10 or later, and `sops decrypt FILE` shows its error"),
+                                    from Git, and repeat the change with `sops edit`".into(),
+        _ => format!("`sops` has failed ({status}); it must be version 3.10 or later, and `sops decrypt FILE` shows its error").into(),
     })
 }
 
@@ -183,30 +188,31 @@ mod tests {
     fn a_property_needs_a_name() {
         let valid = "a=1\\\n  2\n\nb:\nc=\\\\\n! note\\\n";
         assert_eq!(check_properties(valid.as_bytes()), Ok(()));
-        let error = check_properties(format!("{valid}plum7").as_bytes()).unwrap_err();
+        let error = check_properties(format!("{valid}plum7").as_bytes()).unwrap_err().to_string();
         assert!(error.starts_with("line 7") && !error.contains("plum7"), "{error}");
     }
 
     proptest! {
-        #[test]
-        fn a_file_is_recognised_by_its_mac_and_a_plain_value_is_never_quoted(
-            name in "x[a-l_]{0,8}",
-            plain in "plum7[a-z0-9=:#é ]{0,12}",
-            ending in "\r?\n",
-            noise in any::<String>(),
-        ) {
-            for value in [CIPHER, "", &plain] {
-                for (file, text) in files(&name, value, "version", "3") {
-                    let text = text.replace('\n', &ending);
-                    let surrounded = [noise.as_str(), &text, &noise].concat();
-                    prop_assert!(is_encrypted(&surrounded));
-                    prop_assert!(!is_encrypted(&surrounded.replace("mac", "other")));
-                    prop_assert!(!is_encrypted(&surrounded.replace("sops", "other")));
-                    let error = check_without_key(file, text.as_bytes()).err();
-                    prop_assert_eq!(error.is_some(), value == plain, "{}", text);
-                    prop_assert!(!error.unwrap_or_default().contains("plum7"));
-                }
-            }
-        }
-    }
+           #[test]
+           fn a_file_is_recognised_by_its_mac_and_a_plain_value_is_never_quoted(
+               name in "x[a-l_]{0,8}",
+               plain in "plum7[a-z0-9=:#é ]{0,12}",
+               ending in "\r?\n",
+               noise in any::<String>(),
+           ) {
+               for value in [CIPHER, "", &plain] {
+                   for (file, text) in files(&name, value, "version", "3") {
+                       let text = text.replace('\n', &ending);
+                       let surrounded = [noise.as_str(), &text, &noise].concat();
+                       prop_assert!(is_encrypted(&surrounded));
+                       prop_assert!(!is_encrypted(&surrounded.replace("mac", "other")));
+                       prop_assert!(!is_encrypted(&surrounded.replace("sops", "other")));
+                       let error = check_without_key(file, text.as_bytes()).err();
+                       prop_assert_eq!(error.is_some(), value == plain, "{}", text);
+                       let all = format!("{error:?}");
+    prop_assert!(!all.contains("plum7"));
+                   }
+               }
+           }
+       }
 }

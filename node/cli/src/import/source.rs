@@ -6,11 +6,12 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use indicatif::ProgressBar;
-use kvs_formats::import::{self, Format, Interrupted, Repeats, Step};
+use kvs_formats::diagnostic::{Audience, Diagnostic};
+use kvs_formats::import::{self, Format, Interrupted, KeyWrite, Repeats, Writes};
 use kvs_system::text::TextReader;
 
 use super::caveat::Caveat;
-use super::files::{self, Steps};
+use super::files::{self, Step};
 use super::reading::Reading;
 use crate::{CommandResult, Failure, output, terminal};
 
@@ -18,7 +19,7 @@ const STANDARD_INPUT: &str = "standard input";
 
 /// A file, a folder or standard input, with a progress bar.
 pub(super) struct Source {
-    steps: Steps,
+    steps: Writes,
     name: String,
     /// It is reported for the first key that it applies to.
     caveat: Option<Caveat>,
@@ -68,9 +69,10 @@ impl Source {
             None => guess(name, &mut text, &reading, &progress)?,
         };
         let steps = match size {
-            Some(_) => files::parse("", format, text, &reading)
-                .map_err(|reason| Failure::new(format!("cannot read {name}: {reason}")))?,
-            None => import::read(format, text, &reading.options, reading.keys),
+            Some(_) => files::parse("", format, text, &reading).map_err(|reason| {
+                Failure::new(format!("cannot read {name}: {}", reason.sentence(Audience::Import)))
+            })?,
+            None => import::writes(String::new(), format, text, &reading.options, reading.keys),
         };
         let caveat = reading.caveat.filter(|_| reading.parses);
         Ok(Self { steps, name: name.to_owned(), caveat, progress })
@@ -79,14 +81,18 @@ impl Source {
     /// The next step, or a message about why the rest cannot be read.
     pub(super) fn next(&mut self) -> Result<Option<Step>, String> {
         let next = self.steps.next();
-        if let Some(Ok(Step::Write { record, .. })) = &next
+        if let Some(Ok(Step::Entry(KeyWrite { record, .. }))) = &next
             && let Some(caveat) = self.caveat.take_if(|it| it.applies(&record.key, &record.value))
         {
-            self.progress.report(&caveat.describe(&record.key));
+            self.progress.report(&caveat.describe(&record.key).to_string());
         }
         next.transpose().map_err(|Interrupted { line, error }| {
             let from = if line > 1 { format!(" from line {line} on") } else { String::new() };
-            format!("cannot read {}{from}: {error}", self.name)
+            format!(
+                "cannot read {}{from}: {}",
+                self.name,
+                Diagnostic::from(error).sentence(Audience::Import)
+            )
         })
     }
 }
@@ -123,9 +129,9 @@ impl Progress {
     }
 
     /// Reports a message about an entry, unless an earlier one had the same cause.
-    pub(super) fn report_entry(&self, message: &str) {
-        if self.repeats().is_none_or(|mut repeats| repeats.add(message)) {
-            self.report(message);
+    pub(super) fn report_entry(&self, message: &Diagnostic) {
+        if self.repeats().is_none_or(|mut repeats| repeats.admits(message)) {
+            self.report(&message.sentence(Audience::Import));
         }
     }
 
@@ -159,6 +165,6 @@ fn guess(
     Ok(format)
 }
 
-pub(super) fn unreadable(name: &str, error: &io::Error) -> Failure {
+fn unreadable(name: &str, error: &io::Error) -> Failure {
     Failure::new(format!("cannot read {name}: {error}"))
 }

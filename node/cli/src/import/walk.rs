@@ -6,11 +6,12 @@ use std::fs::{self, DirEntry};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use kvs_formats::diagnostic::Diagnostic;
 use kvs_formats::export::VERBATIM_LIST;
-use kvs_formats::import::Step;
 use kvs_system::text::escaped;
 
 use super::boundary::Boundary;
+use super::files::Step;
 use super::reading::Reading;
 
 /// The most links to folders. Folders that each have two links to the next one would otherwise take forever.
@@ -96,7 +97,7 @@ impl Walk<'_> {
             match self.visit(&entry, &name) {
                 Ok(Some((path, entries))) => self.folder(path, entries, &format!("{name}/"))?,
                 Ok(None) => {}
-                Err(error) => self.report(&name, Step::Invalid(error.to_string())),
+                Err(error) => self.report(&name, Step::Invalid(error.into())),
             }
         }
         self.open.pop();
@@ -162,10 +163,10 @@ impl Walk<'_> {
             return true;
         }
         let is_admitted = !is_folder && !self.reading.is_strict();
-        let advice = if is_admitted { "" } else { "; pass --follow-links to read it" };
+        let remedy = (!is_admitted).then(Boundary::remedy);
         let target = target.to_string_lossy();
-        let message = format!("it is a link to {}, outside the folder{advice}", escaped(&target));
-        self.report(name, self.reading.doubt(message));
+        let message = format!("it is a link to {}, outside the folder", escaped(&target));
+        self.report(name, self.reading.doubt(Diagnostic::new(message).with_remedy(remedy)));
         is_admitted
     }
 
@@ -176,7 +177,7 @@ impl Walk<'_> {
                 return self.leave_out(name, "backup or system file");
             }
             let note = "it is imported, although it looks like a backup or system file";
-            self.report(name, Step::Note(note.to_owned()));
+            self.report(name, Step::Note(note.into()));
         }
         self.listed.push(Listed { name: name.to_owned(), step: None });
     }

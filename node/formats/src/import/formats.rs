@@ -1,6 +1,6 @@
 //! Files of other programs, as keys and values.
 //!
-//! This needs neither a node nor files: bytes go in, [`Found`] comes out. Formats with a record for each key are read as
+//! This needs neither a node nor files: bytes go in, [`Item`] comes out. Formats with a record for each key are read as
 //! streams, so that memory does not grow with the file, as are JSON objects of which each leaf is a key. Other documents are
 //! read whole.
 
@@ -28,10 +28,12 @@ use serde_json::value::RawValue;
 pub(super) use self::content::object;
 pub use self::content::{Content, members, quoted};
 pub use self::position::Position;
-pub use self::stored::{Syntax, check_checkout, repeated_name};
+pub use self::stored::{Syntax, checkout_fault, first_repeated_name};
 pub use self::table::Decimal;
 pub use self::yaml::{is_empty_yaml, old_boolean};
 use kvs_system::text::TextReader;
+
+use crate::diagnostic::Diagnostic;
 
 /// The size of the entries that [`checked`] keeps in memory.
 const READ_AHEAD: usize = 4 << 20;
@@ -97,19 +99,19 @@ pub struct Options {
 }
 
 /// The next thing in a file.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq)]
-pub enum Found {
-    Entry(Entry),
+pub enum Item<T = Entry> {
+    Entry(T),
     /// An entry that has no meaning here.
     LeftOut {
         name: String,
         /// What it is, in the singular.
         kind: &'static str,
     },
-    /// What is wrong, with its position.
-    Invalid(String),
-    /// What the user may not expect, with its position.
-    Note(String),
+    Invalid(Diagnostic),
+    /// What the user may not expect.
+    Note(Diagnostic),
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -123,12 +125,25 @@ pub struct Entry {
     pub flags: Option<u64>,
 }
 
-impl Found {
+impl<T> Item<T> {
+    /// Converts an entry, and passes everything else on.
+    pub fn and_then<U>(self, convert: impl FnOnce(T) -> Item<U>) -> Item<U> {
+        match self {
+            Self::Entry(entry) => convert(entry),
+            Self::LeftOut { name, kind } => Item::LeftOut { name, kind },
+            Self::Invalid(diagnostic) => Item::Invalid(diagnostic),
+            Self::Note(diagnostic) => Item::Note(diagnostic),
+        }
+    }
+}
+
+impl Item {
     /// In memory, roughly.
     fn size(&self) -> usize {
         let texts = match self {
             Self::Entry(entry) => entry.name.len() + entry.content.as_bytes().len(),
-            Self::LeftOut { name: text, .. } | Self::Invalid(text) | Self::Note(text) => text.len(),
+            Self::LeftOut { name, .. } => name.len(),
+            Self::Invalid(diagnostic) | Self::Note(diagnostic) => diagnostic.cause.len(),
         };
         size_of::<Self>() + texts
     }
@@ -147,11 +162,11 @@ pub struct Interrupted {
     pub error: io::Error,
 }
 
-pub type Entries<'a> = Box<dyn Iterator<Item = Result<Found, Interrupted>> + 'a>;
+pub(crate) type Items<'a> = Box<dyn Iterator<Item = Result<Item, Interrupted>> + 'a>;
 
 /// Reads a file. The records of [`Format::Kvs`] are read by `super::record`.
-pub(crate) fn read<'a>(format: Format, mut text: TextReader<'a>, options: &Options) -> Entries<'a> {
-    let parse: &dyn Fn(&str) -> Result<Box<RawValue>, String> = match format {
+pub(crate) fn read<'a>(format: Format, mut text: TextReader<'a>, options: &Options) -> Items<'a> {
+    let parse: &dyn Fn(&str) -> Result<Box<RawValue>, Diagnostic> = match format {
         Format::Consul => return exports::CONSUL.read(text),
         Format::Etcd => return exports::ETCD.read(text),
         Format::CouchDb => return exports::COUCHDB.read(text),
@@ -177,18 +192,18 @@ pub(crate) fn read<'a>(format: Format, mut text: TextReader<'a>, options: &Optio
 /// Parses a whole text. An error concerns all of it.
 fn whole(
     text: TextReader<'_>,
-    parse: impl FnOnce(&str) -> Result<Entries<'static>, String>,
-) -> Entries<'_> {
+    parse: impl FnOnce(&str) -> Result<Items<'static>, Diagnostic>,
+) -> Items<'_> {
     let found = match text.read_to_text() {
         Ok(text) => parse(&text),
         Err(error) => return Box::new(iter::once(Err(Interrupted { line: 1, error }))),
     };
-    found.unwrap_or_else(|message| Box::new(iter::once(Ok(Found::Invalid(message)))))
+    found.unwrap_or_else(|message| Box::new(iter::once(Ok(Item::Invalid(message)))))
 }
 
 /// Drops the entries before an error, if they are few: nothing is written then of a file that cannot be read to its end.
 /// Ends after the first error.
-fn checked(mut entries: Entries<'_>) -> Entries<'_> {
+fn checked(mut entries: Items<'_>) -> Items<'_> {
     let (mut first, mut size) = (Vec::new(), 0);
     while size < READ_AHEAD
         && let Some(found) = entries.next()
@@ -211,6 +226,7 @@ fn checked(mut entries: Entries<'_>) -> Entries<'_> {
 /// Reads one YAML document as JSON.
 #[cfg(test)]
 pub fn read_document(text: &str) -> Result<String, String> {
-    let mut documents = yaml::read(text, yaml::Rules::Document, None)?;
+    let mut documents =
+        yaml::read(text, yaml::Rules::Document, None).map_err(|it| it.to_string())?;
     documents.pop().map(|(_, json)| json.get().to_owned()).ok_or_else(|| "empty".to_owned())
 }

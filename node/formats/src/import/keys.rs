@@ -5,6 +5,8 @@ use std::str::FromStr;
 use kvs_types::{Key, KeyError};
 use thiserror::Error;
 
+use crate::diagnostic::Remedy;
+
 /// Where keys are written, and which names are replaced.
 #[derive(Clone, Debug, Default)]
 pub struct Keys {
@@ -81,15 +83,15 @@ impl Keys {
         Ok(key)
     }
 
-    /// The option that would make an invalid name a key.
-    pub fn advice(name: &str) -> Option<String> {
+    /// What would make an invalid name a key.
+    pub(super) fn remedy(name: &str) -> Option<Remedy> {
         let wrong = segments(name).find(|segment| {
             segment.starts_with('_')
                 || segment.starts_with('.') && segment.trim_matches('.').is_empty()
         })?;
         let right = wrong.trim_start_matches(['_', '.']);
         let right = if right.is_empty() { "NAME" } else { right };
-        Some(format!("--rename {wrong}={right}"))
+        Some(Remedy::Rename(format!("{wrong}={right}")))
     }
 }
 

@@ -12,11 +12,19 @@ use serde_json::Value as Json;
 use serde_json::value::RawValue;
 use thiserror::Error;
 
-use super::records::reason;
+use crate::diagnostic::{Diagnostic, json_reason};
 
 /// Smaller numbers are seconds since 1970, up to the year 5138. As milliseconds they would be before March 1973, when
 /// nothing was stored that could expire.
 const MIN_MILLIS: f64 = 1e11;
+
+const ONE_VALUE: &str =
+    "give either `data`, or `content_type` together with `data_base64` or `text`";
+const NOT_BASE64: &str = "`data_base64` is not base64 of the standard alphabet with padding";
+const NOT_RESCUED: &str =
+    "`rescued` needs a `timestamp`, and `deleted` is only for such a record without a value";
+const WAS_PRIVATE: &str = "was private on its node, and an import sets no modes; use `kvs cluster merge`, or set the mode \
+                           and remove `private` from the record";
 
 #[derive(Debug)]
 pub struct Record {
@@ -56,27 +64,15 @@ pub enum Expiry {
 #[derive(Debug, Error)]
 pub enum RecordError {
     /// Invalid JSON, or an object with other fields.
-    #[error("{}", reason(.0))]
+    #[error("{}", json_reason(.0))]
     Json(#[from] serde_json::Error),
-    #[error(
-        "key {}: give either `data`, or `content_type` together with `data_base64` or `text`",
-        escaped(.0)
-    )]
+    #[error("key {}: {ONE_VALUE}", escaped(.0))]
     Value(String),
-    #[error(
-        "key {}: `data_base64` is not base64 of the standard alphabet with padding", escaped(.0)
-    )]
+    #[error("key {}: {NOT_BASE64}", escaped(.0))]
     Base64(String),
-    #[error(
-        "key {}: `rescued` needs a `timestamp`, and `deleted` is only for such a record without a value",
-        escaped(.0)
-    )]
+    #[error("key {}: {NOT_RESCUED}", escaped(.0))]
     Rescued(String),
-    #[error(
-        "key {} was private on its node, and an import sets no modes; use `kvs cluster merge`, or set the mode and \
-         remove `private` from the record",
-        escaped(.0)
-    )]
+    #[error("key {} {WAS_PRIVATE}", escaped(.0))]
     Private(String),
     #[error("key {}: {source}", escaped(.key))]
     Expiry { key: String, source: ExpiryError },
@@ -104,6 +100,20 @@ impl RecordError {
             }
             _ => (0, None),
         }
+    }
+
+    /// For a record that begins in this line.
+    pub(super) fn diagnostic(&self, line: u64) -> Diagnostic {
+        let (below, column) = self.position();
+        let diagnostic = match self {
+            Self::Json(error) => error.into(),
+            Self::Value(key) => Diagnostic::new(ONE_VALUE).of_key(key),
+            Self::Base64(key) => Diagnostic::new(NOT_BASE64).of_key(key),
+            Self::Rescued(key) => Diagnostic::new(NOT_RESCUED).of_key(key),
+            Self::Private(key) => Diagnostic::new(format!("it {WAS_PRIVATE}")).of_key(key),
+            Self::Expiry { key, source } => Diagnostic::new(source.to_string()).of_key(key),
+        };
+        diagnostic.at_line(line + below).at_column(column.unwrap_or_default())
     }
 }
 

@@ -15,6 +15,8 @@ use thiserror::Error;
 pub(crate) use self::members::{Member, Members};
 use kvs_system::text::{TextError, TextReader};
 
+use crate::diagnostic::Diagnostic;
+
 /// The most bytes of a record: the size of the largest value that a node can be configured to accept, as base64.
 pub(crate) const MAX_LENGTH: usize = 96 << 20;
 
@@ -33,6 +35,15 @@ pub(crate) enum ReadError {
     TooLong(u64),
     #[error("line {0}: the array that begins here has no end; the file may be incomplete")]
     Unclosed(u64),
+}
+
+impl From<ReadError> for Diagnostic {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::Text(error) => error.into(),
+            other => Self::new(other.to_string()),
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -309,11 +320,4 @@ impl Scanner {
         }
         self.is_closed = self.open.is_empty();
     }
-}
-
-/// Why a text is not JSON, without the position, which counts from the start of a record.
-pub(crate) fn reason(error: &serde_json::Error) -> String {
-    let text = error.to_string();
-    let position = format!(" at line {} column {}", error.line(), error.column());
-    text.strip_suffix(&position).unwrap_or(&text).to_owned()
 }

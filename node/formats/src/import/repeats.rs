@@ -1,11 +1,13 @@
 //! Folds messages that differ only in their entry. A wrong file can have the same error in each of its lines.
 
+use crate::diagnostic::Diagnostic;
+
 /// The most causes whose messages are shown.
 const MAX_CAUSES: usize = 20;
 /// The most entries that are named for a cause, after the first one.
 const MAX_PLACES: usize = 5;
 
-/// The messages so far. Most begin with their place: `file a.csv: line 3: key a/b: …`.
+/// The messages so far.
 #[derive(Debug, Default)]
 pub struct Repeats {
     causes: Vec<Cause>,
@@ -15,7 +17,7 @@ pub struct Repeats {
 
 #[derive(Debug)]
 struct Cause {
-    /// The message without its place, its key and its numbers.
+    /// The cause without its key and its numbers, which the refusals of a node can have.
     words: String,
     first: String,
     /// The first places after that.
@@ -24,19 +26,19 @@ struct Cause {
 }
 
 impl Repeats {
-    /// Returns whether the message is the first of its cause, and so is to be shown.
-    pub fn add(&mut self, message: &str) -> bool {
-        let (file, rest) = split_off(message, "file ");
-        let (line, rest) = split_off(rest, "line ");
-        let (key, reason) = split_off(rest, "key ");
-        let name = key.strip_prefix("key ");
+    /// Returns whether the diagnostic is the first of its cause, and so is to be shown.
+    #[doc(hidden)]
+    pub fn admits(&mut self, Diagnostic { place, cause, .. }: &Diagnostic) -> bool {
+        let [file, line, key] = place.parts();
+        self.add_at(file.or(key).or(line).unwrap_or_default(), place.key.as_deref(), cause)
+    }
+
+    pub(super) fn add_at(&mut self, place: String, name: Option<&str>, reason: &str) -> bool {
         let is_general = |word: &&str| {
             Some(word.trim_matches(['"', '`', ':', ',', ';'])) != name
                 && !word.contains(|c: char| c.is_ascii_digit())
         };
         let words: String = reason.split(' ').filter(is_general).collect();
-        let place = [file, key, line].into_iter().find(|place| !place.is_empty());
-        let place = place.unwrap_or_default().to_owned();
         if let Some(cause) = self.causes.iter_mut().find(|cause| cause.words == words) {
             cause.repeats += 1;
             cause.places.extend((cause.repeats <= MAX_PLACES).then_some(place));
@@ -75,11 +77,6 @@ impl Repeats {
     }
 }
 
-/// Splits off a part such as `line 3`, which is empty if the message does not begin with it.
-fn split_off<'a>(message: &'a str, start: &str) -> (&'a str, &'a str) {
-    message.split_once(": ").filter(|_| message.starts_with(start)).unwrap_or(("", message))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -99,6 +96,14 @@ mod tests {
             "the message about key a applies to 7 more: key b, key c, key d, key e, key f, …",
         ];
         assert_eq!(repeats.summary(), summary);
+    }
+
+    #[test]
+    fn diagnostics_are_folded_whatever_their_places_and_values_are() {
+        let mut repeats = Repeats::default();
+        let tag = |line, value| Diagnostic::new("a tag").at_line(line).with_value(value);
+        assert!(repeats.admits(&tag(1, "!a")) && !repeats.admits(&tag(2, "!b")));
+        assert_eq!(repeats.summary(), ["the message about line 1 applies to 1 more: line 2"]);
     }
 
     #[test]

@@ -1,12 +1,13 @@
 //! What to write for each part of a file.
 
 use kvs_client::{JSON_CONTENT_TYPE, Value};
-use kvs_system::text::{TextReader, escaped};
+use kvs_system::text::TextReader;
 
-use super::formats::{self, Content, Entries, Entry, Format, Found, Interrupted, Options};
+use super::formats::{self, Content, Entry, Format, Interrupted, Item, Options};
 use super::keys::Keys;
 use super::record::{Effect, Expiry, Record};
 use super::records::{RawRecord, Records};
+use crate::diagnostic::{Diagnostic, Remedy};
 
 /// The bytes at the start by which a format is recognised.
 const SAMPLE: usize = 64 << 10;
@@ -15,27 +16,19 @@ const MANIFEST_SAMPLE: usize = 8 << 20;
 /// The most bytes of a list of manifests.
 const LIST_SAMPLE: usize = 256 << 20;
 
-/// What to do with the next part of a source.
+#[doc(hidden)]
 #[derive(Debug)]
-pub enum Step {
-    Write {
-        line: u64,
-        record: Record,
-        /// Of its text, in bytes.
-        length: usize,
-    },
-    LeftOut {
-        name: String,
-        kind: &'static str,
-    },
-    /// What is wrong, with its position.
-    Invalid(String),
-    /// What the user may not expect, with its position.
-    Note(String),
+pub struct KeyWrite {
+    /// Where its entry begins, counted from 1; 0 if that is unknown.
+    pub line: u64,
+    pub record: Record,
+    /// Of its text, in bytes.
+    pub length: usize,
 }
 
-/// Errors and steps of a file, in its order.
-pub(crate) type Steps = Box<dyn Iterator<Item = Result<Step, Interrupted>>>;
+/// The writes and errors of a file, in its order.
+#[doc(hidden)]
+pub type Writes = Box<dyn Iterator<Item = Result<Item<KeyWrite>, Interrupted>>>;
 
 impl Format {
     /// Recognises the format of a file by its name and its first bytes. The error is why none is certain.
@@ -62,29 +55,24 @@ impl Format {
     }
 }
 
-/// Reads a file of this format. Its names become keys by the rules of `keys`.
-pub fn read(format: Format, text: TextReader<'static>, options: &Options, keys: Keys) -> Steps {
-    read_below(String::new(), format, text, options, keys)
-}
-
-/// As [`read`], for a file of a folder: the segments of `above` precede each of its names.
-pub fn read_below(
+/// Reads a file of this format. The segments of `above` precede its names, which become keys by the rules of `keys`.
+#[doc(hidden)]
+pub fn writes(
     above: String,
     format: Format,
     text: TextReader<'static>,
     options: &Options,
     keys: Keys,
-) -> Steps {
+) -> Writes {
     if format == Format::Kvs {
         return Box::new(records(text, above, keys));
     }
-    let entries = formats::read(format, text, options).map(move |mut found| {
-        if let Ok(Found::Entry(entry)) = &mut found {
+    Box::new(formats::read(format, text, options).map(move |item| {
+        Ok(item?.and_then(|mut entry| {
             move_below(&above, &mut entry.name);
-        }
-        found
-    });
-    Box::new(steps(Box::new(entries), keys))
+            write_of(entry, &keys)
+        }))
+    }))
 }
 
 fn move_below(above: &str, name: &mut String) {
@@ -98,55 +86,37 @@ fn records(
     text: TextReader<'static>,
     above: String,
     keys: Keys,
-) -> impl Iterator<Item = Result<Step, Interrupted>> {
+) -> impl Iterator<Item = Result<Item<KeyWrite>, Interrupted>> {
     let mut records = Records::new(text);
     std::iter::from_fn(move || {
         let raw = match records.next() {
             Ok(raw) => raw?,
             Err(error) => return Some(Err(Interrupted { line: records.line(), error })),
         };
-        Some(Ok(parse(raw, &above, &keys).unwrap_or_else(Step::Invalid)))
+        Some(Ok(parse(raw, &above, &keys).map_or_else(Item::Invalid, Item::Entry)))
     })
 }
 
-/// Parses a record, or returns a message with the position of the error.
-fn parse(raw: RawRecord, above: &str, keys: &Keys) -> Result<Step, String> {
-    let text = raw.text.map_err(|error| error.to_string())?;
-    let mut record = Record::parse(&text).map_err(|error| match error.position() {
-        (below, Some(column)) => format!("line {}, column {column}: {error}", raw.line + below),
-        (below, None) => format!("line {}: {error}", raw.line + below),
-    })?;
+fn parse(raw: RawRecord, above: &str, keys: &Keys) -> Result<KeyWrite, Diagnostic> {
+    let text = raw.text?;
+    let mut record = Record::parse(&text).map_err(|error| error.diagnostic(raw.line))?;
     move_below(above, &mut record.key);
     // The node checks keys too, so those that are not moved stay as they are.
     if !keys.is_identity() {
         record.key = key(keys, &record.key, raw.line)?;
     }
-    Ok(Step::Write { line: raw.line, record, length: text.len() })
+    Ok(KeyWrite { line: raw.line, record, length: text.len() })
 }
 
-/// As [`read`], for entries from elsewhere.
-pub fn steps(
-    entries: Entries<'static>,
-    keys: Keys,
-) -> impl Iterator<Item = Result<Step, Interrupted>> {
-    entries.map(move |found| {
-        Ok(match found? {
-            Found::Entry(entry) => write(entry, &keys).unwrap_or_else(Step::Invalid),
-            Found::LeftOut { name, kind } => Step::LeftOut { name, kind },
-            Found::Invalid(message) => Step::Invalid(message),
-            Found::Note(message) => Step::Note(message),
-        })
-    })
+#[doc(hidden)]
+pub fn write_of(entry: Entry, keys: &Keys) -> Item<KeyWrite> {
+    write(entry, keys).map_or_else(Item::Invalid, Item::Entry)
 }
 
-fn write(entry: Entry, keys: &Keys) -> Result<Step, String> {
+fn write(entry: Entry, keys: &Keys) -> Result<KeyWrite, Diagnostic> {
     let Entry { line, name, content, flags } = entry;
     if name.is_empty() && keys.under.is_empty() {
-        return Err(
-            "this is one value: name its key with --under KEY, or make keys of its parts with \
-                    --split"
-                .to_owned(),
-        );
+        return Err(Diagnostic::new("this is one value").with_remedy(Remedy::Key));
     }
     let key = key(keys, &name, line)?;
     // As base64 in a batch.
@@ -160,18 +130,14 @@ fn write(entry: Entry, keys: &Keys) -> Result<Step, String> {
     };
     let record =
         Record { key, value, expiry: Expiry::Never, flags, timestamp: None, effect: Effect::Write };
-    Ok(Step::Write { line, record, length })
+    Ok(KeyWrite { line, record, length })
 }
 
-fn key(keys: &Keys, name: &str, line: u64) -> Result<String, String> {
+fn key(keys: &Keys, name: &str, line: u64) -> Result<String, Diagnostic> {
     keys.key(name).map_err(|error| {
-        let advice = Keys::advice(name).map(|advice| format!("; use {advice}"));
-        format!("{}: {error}{}", place(line, name), advice.unwrap_or_default())
+        Diagnostic::new(error.to_string())
+            .at_line(line)
+            .of_key(name)
+            .with_remedy(Keys::remedy(name))
     })
-}
-
-/// The position of a record in messages.
-pub fn place(line: u64, key: &str) -> String {
-    let key = escaped(key);
-    if line == 0 { format!("key {key}") } else { format!("line {line}: key {key}") }
 }

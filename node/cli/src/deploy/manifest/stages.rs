@@ -5,6 +5,7 @@ use std::fmt;
 use std::path::{Component, Path, PathBuf};
 
 use kvs_client::full::ANY_EDGE;
+use kvs_formats::diagnostic::{Diagnostic, Remedy};
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -124,7 +125,7 @@ pub(crate) fn select(
     stages: &[StageEntry],
     wanted: &[String],
     share_a_store: bool,
-) -> Result<Vec<StageEntry>, String> {
+) -> Result<Vec<StageEntry>, Diagnostic> {
     let is_named = |stage: &StageEntry, text: &String| stage.name.as_ref() == Some(text);
     // A name must not also select another stage by its prefix.
     let is_meant = |stage: &StageEntry, text: &String| {
@@ -135,7 +136,9 @@ pub(crate) fn select(
         wanted.iter().find(|text| !stages.iter().any(|stage| is_meant(stage, text)))
     {
         let known: Vec<_> = stages.iter().map(StageEntry::label).collect();
-        return Err(format!("there is no stage {unknown}; the stages are {}", known.join(", ")));
+        return Err(
+            format!("there is no stage {unknown}; the stages are {}", known.join(", ")).into()
+        );
     }
     let mut selected: Vec<StageEntry> = Vec::new();
     for stage in stages
@@ -146,9 +149,9 @@ pub(crate) fn select(
             selected.iter().find(|other| share_a_store && other.overlaps(&stage.prefix))
         {
             let [first, second] = [other, stage].map(StageEntry::label);
-            return Err(format!(
-                "the stages {first} and {second} overlap, so they need different stores; name one with --stage"
-            ));
+            let cause =
+                format!("the stages {first} and {second} overlap, so they need different stores");
+            return Err(Diagnostic::new(cause).with_remedy(Remedy::Stage));
         }
         selected.push(stage.clone());
     }

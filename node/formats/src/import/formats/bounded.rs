@@ -3,6 +3,7 @@
 use serde_json::value::RawValue;
 
 use super::{Syntax, yaml};
+use crate::diagnostic::Diagnostic;
 
 /// The most bytes of a text, and the most that its aliases may add.
 const MAX_BYTES: usize = 1 << 20;
@@ -18,30 +19,23 @@ impl Syntax {
             ));
         }
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-        match self {
+        let json = match self {
             Self::Yaml => one_document(text, checkpoint),
-            Self::Json | Self::Toml => self.to_json(text, 0),
-        }
+            Self::Json | Self::Toml => self.convert(text, 0),
+        };
+        json.map_err(|diagnostic| diagnostic.to_string())
     }
 }
 
-fn one_document(text: &str, checkpoint: fn()) -> Result<Box<RawValue>, String> {
+fn one_document(text: &str, checkpoint: fn()) -> Result<Box<RawValue>, Diagnostic> {
     let documents = yaml::read_with(text, yaml::Rules::Document, Some(MAX_BYTES), checkpoint);
     // A separator at the start or the end of a text makes an empty document.
-    let mut documents =
-        documents.map_err(without_tag)?.into_iter().filter(|(_, json)| json.get() != "null");
+    let mut documents = documents?.into_iter().filter(|(_, json)| json.get() != "null");
     match (documents.next(), documents.next()) {
         (_, Some((line, _))) => {
-            Err(format!("line {line}: another document begins here, but only one is allowed"))
+            Err(Diagnostic::new("another document begins here, but only one is allowed")
+                .at_line(line))
         }
         (first, None) => Ok(first.map_or_else(|| RawValue::NULL.to_owned(), |(_, json)| json)),
-    }
-}
-
-/// A password that begins with `!` and has no quotation marks is read as a tag.
-fn without_tag(error: String) -> String {
-    match error.split_once(": the tag ") {
-        Some((line, _)) => format!("{line}: a tag has no meaning in JSON; remove or quote it"),
-        None => error,
     }
 }

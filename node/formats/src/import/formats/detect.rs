@@ -6,7 +6,7 @@ mod json;
 
 use kvs_system::text::TextReader;
 
-use super::{Entries, Format, Found, document, manifest, variables};
+use super::{Format, Item, Items, document, manifest, variables};
 
 /// A format, or why there is none.
 pub(super) type Guess = Result<Format, &'static str>;
@@ -77,13 +77,13 @@ fn is_toml_header(line: &str) -> bool {
 
 /// Lines such as `name=value`. Their formats differ in quotation marks, backslashes and comments.
 fn assignments(start: &str) -> Guess {
-    let read = |parse: fn(TextReader<'_>) -> Entries<'_>| -> Vec<Found> {
+    let read = |parse: fn(TextReader<'_>) -> Items<'_>| -> Vec<Item> {
         let entries = TextReader::new(start.as_bytes()).map(parse);
         entries.into_iter().flatten().map_while(Result::ok).collect()
     };
     let found = read(variables::env);
     let has_name = |is_wanted: fn(&str) -> bool| {
-        found.iter().any(|found| matches!(found, Found::Entry(entry) if is_wanted(&entry.name)))
+        found.iter().any(|found| matches!(found, Item::Entry(entry) if is_wanted(&entry.name)))
     };
     let has_dots = has_name(|name| name.contains('.'));
     let has_upper_case =
@@ -91,7 +91,7 @@ fn assignments(start: &str) -> Guess {
     let is_exported = lines_of(start).any(|line| line.starts_with("export "));
     // Within a quoted value, such a line is no error.
     let has_header = lines_of(start).any(is_toml_header)
-        && found.iter().any(|found| matches!(found, Found::Invalid(_)));
+        && found.iter().any(|found| matches!(found, Item::Invalid(_)));
     let is_toml = start.contains(" = ") && document::toml(start).is_ok();
     let has_string_or_list = [" = \"", " = '", " = ["].iter().any(|mark| start.contains(mark));
     if has_header {

@@ -8,7 +8,8 @@ use toml::de::{DeTable, DeValue};
 
 use super::super::records::{Member, Members};
 use super::content::{number, object, quoted};
-use super::{Content, Entries, Entry, Found, Interrupted, yaml};
+use super::{Content, Entry, Interrupted, Item, Items, yaml};
+use crate::diagnostic::Diagnostic;
 
 /// The most segments of a key. What is nested deeper stays one value.
 const MAX_DEPTH: usize = 64;
@@ -16,32 +17,31 @@ const MAX_DEPTH: usize = 64;
 /// How much white space may precede the `{` of an object, in bytes.
 const SAMPLE: usize = 4 << 10;
 
-pub(super) fn json(text: &str) -> Result<Box<RawValue>, String> {
+pub(super) fn json(text: &str) -> Result<Box<RawValue>, Diagnostic> {
     if text.trim().is_empty() {
-        return Err("the file is empty".to_owned());
+        return Err("the file is empty".into());
     }
-    serde_json::from_str(text).map_err(|error| format!("not one JSON value: {error}"))
+    serde_json::from_str(text).map_err(|error| format!("not one JSON value: {error}").into())
 }
 
-pub(super) fn yaml(text: &str, max_expansion: Option<usize>) -> Result<Box<RawValue>, String> {
+pub(super) fn yaml(text: &str, max_expansion: Option<usize>) -> Result<Box<RawValue>, Diagnostic> {
     let mut documents = yaml::read(text, yaml::Rules::Document, max_expansion)?;
     // A separator at the start or the end of a file makes an empty document.
     if documents.len() > 1 {
         documents.retain(|(_, json)| json.get() != "null");
     }
     if let [_, (line, _), ..] = &documents[..] {
-        return Err(format!(
-            "line {line}: another document begins here; import each document from a file of its own"
-        ));
+        let cause = "another document begins here; import each document from a file of its own";
+        return Err(Diagnostic::new(cause).at_line(*line));
     }
-    documents.pop().map(|(_, json)| json).ok_or_else(|| "the file is empty".to_owned())
+    documents.pop().map(|(_, json)| json).ok_or_else(|| "the file is empty".into())
 }
 
 /// An object with all keys. By convention, `:` separates the segments of keys in Redis.
-pub(super) fn redis(mut text: TextReader<'_>) -> Entries<'_> {
+pub(super) fn redis(mut text: TextReader<'_>) -> Items<'_> {
     if !is_object(&mut text) {
         let reason = "not a JSON object with a member for each key; see docs/manage/migrate.md for the command";
-        return Box::new(std::iter::once(Ok(Found::Invalid(reason.to_owned()))));
+        return Box::new(std::iter::once(Ok(Item::Invalid(reason.into()))));
     }
     members(text, 1, |line, Member { name, value }| {
         let content = match (&name, value) {
@@ -53,14 +53,15 @@ pub(super) fn redis(mut text: TextReader<'_>) -> Entries<'_> {
             },
             // Another encoding is not the reason: `redis-cli` prints the bytes as they are.
             (Ok(name), Err(_)) => {
-                let reason = format!("key {}: its value is not text", escaped(name));
-                return Ok(Some(Found::Invalid(reason)));
+                return Ok(Some(Item::Invalid(
+                    Diagnostic::new("its value is not text").of_key(name),
+                )));
             }
             (Err(_), _) => {
-                return Ok(Some(Found::Invalid(format!("line {line}: a key is not text"))));
+                return Ok(Some(Item::Invalid(Diagnostic::new("a key is not text").at_line(line))));
             }
         };
-        Ok(Some(Found::Entry(Entry::new(0, name?.replace(':', "/"), content))))
+        Ok(Some(Item::Entry(Entry::new(0, name?.replace(':', "/"), content))))
     })
 }
 
@@ -69,19 +70,19 @@ pub(super) fn is_object(text: &mut TextReader<'_>) -> bool {
 }
 
 /// A document that was read.
-pub(super) fn entries(json: Box<RawValue>, is_split: bool) -> Result<Entries<'static>, String> {
+pub(super) fn entries(json: Box<RawValue>, is_split: bool) -> Result<Items<'static>, Diagnostic> {
     if is_split && json.get().starts_with('{') {
         let text = TextReader::new(Cursor::new(String::from(Box::<str>::from(json))));
-        return Ok(split(text.map_err(|error| error.to_string())?));
+        return Ok(split(text?));
     }
     let entry = Entry::new(0, "", Content::Json(json));
-    Ok(Box::new(std::iter::once(Ok(Found::Entry(entry)))))
+    Ok(Box::new(std::iter::once(Ok(Item::Entry(entry)))))
 }
 
 /// The leaves of a JSON object. Lists and empty objects are leaves too.
-pub(super) fn split(text: TextReader<'_>) -> Entries<'_> {
+pub(super) fn split(text: TextReader<'_>) -> Items<'_> {
     members(text, MAX_DEPTH, |_, Member { name, value }| {
-        Ok(Some(Found::Entry(Entry::new(0, name?, Content::Json(value?)))))
+        Ok(Some(Item::Entry(Entry::new(0, name?, Content::Json(value?)))))
     })
 }
 
@@ -89,17 +90,17 @@ pub(super) fn split(text: TextReader<'_>) -> Entries<'_> {
 fn members(
     text: TextReader<'_>,
     max_depth: usize,
-    read: fn(u64, Member) -> Result<Option<Found>, TextError>,
-) -> Entries<'_> {
+    read: fn(u64, Member) -> Result<Option<Item>, TextError>,
+) -> Items<'_> {
     let mut members = Members::new(text, max_depth);
     let mut may_reshape = max_depth > 1;
     let found = std::iter::from_fn(move || {
         if let Some(name) = members.odd_name.take_if(|_| std::mem::take(&mut may_reshape)) {
-            return Some(Ok(Some(Found::Note(format!(
+            return Some(Ok(Some(Item::Note(Diagnostic::new(format!(
                 "the name \"{}\" has a slash or is empty, so its keys give readers a document of another shape; do not \
                  split this file, or deploy it with `merge: true`",
                 escaped(&name)
-            )))));
+            ))))));
         }
         let member = members.next().transpose()?;
         let line = members.line();
@@ -110,13 +111,13 @@ fn members(
 }
 
 /// Numbers keep their digits, and dates are strings.
-pub(super) fn toml(text: &str) -> Result<Box<RawValue>, String> {
+pub(super) fn toml(text: &str) -> Result<Box<RawValue>, Diagnostic> {
     let table = DeTable::parse(text).map_err(|error| {
         let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
         let line = before.split('\n').count();
-        format!("line {line}: not TOML: {}", error.message())
+        Diagnostic::new(format!("not TOML: {}", error.message())).at_line(line as u64)
     })?;
-    RawValue::from_string(of_table(table.get_ref())).map_err(|error| error.to_string())
+    RawValue::from_string(of_table(table.get_ref())).map_err(|error| Diagnostic::from(&error))
 }
 
 fn of_table(table: &DeTable<'_>) -> String {

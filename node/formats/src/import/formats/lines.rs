@@ -6,6 +6,7 @@ use kvs_system::text::TextReader;
 
 use super::super::records::MAX_LENGTH;
 use super::Interrupted;
+use crate::diagnostic::Diagnostic;
 
 pub(super) struct Lines<'a> {
     text: TextReader<'a>,
@@ -59,6 +60,5 @@ impl<'a> Lines<'a> {
 }
 
 pub(super) fn too_long(line: u64) -> io::Error {
-    let reason = format!("line {line}: the line that begins here is longer than 96 MiB");
-    io::Error::new(io::ErrorKind::InvalidData, reason)
+    Diagnostic::new("the line that begins here is longer than 96 MiB").at_line(line).into()
 }

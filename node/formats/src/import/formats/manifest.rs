@@ -9,7 +9,8 @@ use serde_json::value::RawValue;
 
 use super::content::members;
 use super::yaml::{self, Rules};
-use super::{Content, Entry, Found};
+use super::{Content, Entry, Item};
+use crate::diagnostic::Diagnostic;
 
 /// The most characters in the name of an object of Kubernetes. It is repeated in each of its keys.
 const MAX_NAME: usize = 253;
@@ -28,7 +29,7 @@ pub(super) fn is_in(text: &str) -> bool {
 }
 
 /// With several manifests, keys begin with the name of theirs, and with its namespace if they would collide otherwise.
-pub(super) fn read(text: &str, max_expansion: Option<usize>) -> Result<Vec<Found>, String> {
+pub(super) fn read(text: &str, max_expansion: Option<usize>) -> Result<Vec<Item>, Diagnostic> {
     let documents = documents(text, max_expansion)?;
     let mut manifests = Vec::new();
     for json in &documents {
@@ -48,11 +49,12 @@ pub(super) fn read(text: &str, max_expansion: Option<usize>) -> Result<Vec<Found
         let length = name.len().max(namespace.len());
         if !manifest.has_data() {
             let name = format!("{kind} {name}").trim().to_owned();
-            found.push(Found::LeftOut { name, kind: "other manifest" });
+            found.push(Item::LeftOut { name, kind: "other manifest" });
         } else if length > MAX_NAME {
-            found.push(Found::Invalid(format!(
-                "the name of a {kind} has {length} bytes; at most {MAX_NAME} are allowed"
-            )));
+            found.push(Item::Invalid(
+                format!("the name of a {kind} has {length} bytes; at most {MAX_NAME} are allowed")
+                    .into(),
+            ));
         } else {
             let folder = match (is_single, needs_namespaces) {
                 (true, _) => String::new(),
@@ -67,14 +69,15 @@ pub(super) fn read(text: &str, max_expansion: Option<usize>) -> Result<Vec<Found
 }
 
 /// Refuses manifests that were appended without a separator: all but the last one would be lost.
-fn check_single(json: &RawValue) -> Result<(), String> {
+fn check_single(json: &RawValue) -> Result<(), Diagnostic> {
     let mut names = HashSet::new();
     for (name, _) in members(json.get()).into_iter().flatten() {
         let is_read = ["kind", "items", "data", "binaryData", "stringData"].contains(&&*name);
         if is_read && !names.insert(name.clone()) {
             return Err(format!(
                 "`{name}` occurs twice in one manifest; put a line with --- between manifests"
-            ));
+            )
+            .into());
         }
     }
     Ok(())
@@ -86,7 +89,7 @@ fn namespaces_collide(manifests: &[Manifest<'_>]) -> bool {
     let mut first = HashMap::new();
     for manifest in manifests.iter().filter(|one| one.has_data() && one.name.len() <= MAX_NAME) {
         for found in manifest.entries("") {
-            let Found::Entry(Entry { name, content, .. }) = found else { continue };
+            let Item::Entry(Entry { name, content, .. }) = found else { continue };
             let earlier = first.entry((&manifest.name, name));
             let (namespace, value) =
                 earlier.or_insert_with(|| (&manifest.namespace, content.clone()));
@@ -99,24 +102,19 @@ fn namespaces_collide(manifests: &[Manifest<'_>]) -> bool {
 }
 
 /// Refuses a key for which another manifest has another value, as a ConfigMap and a Secret of one name can.
-fn unless_taken(
-    found: Found,
-    index: usize,
-    owners: &mut HashMap<String, (usize, Content)>,
-) -> Found {
-    let Found::Entry(Entry { name, content, .. }) = &found else { return found };
+fn unless_taken(found: Item, index: usize, owners: &mut HashMap<String, (usize, Content)>) -> Item {
+    let Item::Entry(Entry { name, content, .. }) = &found else { return found };
     let (owner, value) = owners.entry(name.clone()).or_insert_with(|| (index, content.clone()));
     if *owner == index || value == content {
         return found;
     }
-    Found::Invalid(format!(
-        "key {}: an earlier manifest of the same name has another value; import each manifest on its own",
-        escaped(name)
-    ))
+    let cause =
+        "an earlier manifest of the same name has another value; import each manifest on its own";
+    Item::Invalid(Diagnostic::new(cause).of_key(name))
 }
 
 /// The documents that are not empty. kubectl prints several JSON objects without a separator.
-fn documents(text: &str, max_expansion: Option<usize>) -> Result<Vec<Box<RawValue>>, String> {
+fn documents(text: &str, max_expansion: Option<usize>) -> Result<Vec<Box<RawValue>>, Diagnostic> {
     let values = serde_json::Deserializer::from_str(text).into_iter::<Box<RawValue>>();
     let mut documents = match values.collect::<Result<Vec<_>, _>>() {
         Ok(values) => values,
@@ -182,7 +180,7 @@ impl<'a> Manifest<'a> {
         items.into_iter().flatten().map(|item| Self::new(item, kind)).collect()
     }
 
-    fn entries(&self, folder: &str) -> Vec<Found> {
+    fn entries(&self, folder: &str) -> Vec<Item> {
         // In a Secret, `stringData` takes precedence over `data`.
         let replaced = self.fields.get("stringData").copied().map(fields).unwrap_or_default();
         let mut found = Vec::new();
@@ -193,7 +191,7 @@ impl<'a> Manifest<'a> {
             let values = members(json);
             if values.is_none() && json != "null" {
                 let (kind, name) = (&self.kind, escaped(&self.name));
-                found.push(Found::Invalid(format!("{kind} {name}: `{field}` is not a map")));
+                found.push(Item::Invalid(format!("{kind} {name}: `{field}` is not a map").into()));
             }
             for (name, value) in values.into_iter().flatten() {
                 if field == "stringData" || !replaced.contains_key(&name) {
@@ -205,7 +203,7 @@ impl<'a> Manifest<'a> {
     }
 }
 
-fn entry(name: String, value: &RawValue, is_base64: bool) -> Found {
+fn entry(name: String, value: &RawValue, is_base64: bool) -> Item {
     // The API server stores `null` as an empty value.
     let text = serde_json::from_str::<Option<String>>(value.get()).map(Option::unwrap_or_default);
     let bytes = match text {
@@ -218,10 +216,10 @@ fn entry(name: String, value: &RawValue, is_base64: bool) -> Found {
     };
     let Some(bytes) = bytes else {
         let wanted = if is_base64 { "base64" } else { "a string; put it in quotes" };
-        return Found::Invalid(format!("key {}: its value is not {wanted}", escaped(&name)));
+        return Item::Invalid(Diagnostic::new(format!("its value is not {wanted}")).of_key(name));
     };
     // A value can be a JSON file of several lines, but quotation marks around a word belong to it.
     let content =
         if bytes.starts_with(b"\"") { Content::text(bytes) } else { Content::untyped(bytes) };
-    Found::Entry(Entry::new(0, name, content))
+    Item::Entry(Entry::new(0, name, content))
 }

@@ -6,6 +6,7 @@ use kvs_system::text::{TextReader, escaped};
 use serde_json::value::RawValue;
 
 use super::{Content, Format, document, yaml};
+use crate::diagnostic::Diagnostic;
 
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 const LFS_POINTER: &str = "version https://git-lfs.github.com/spec/";
@@ -53,7 +54,11 @@ impl Syntax {
     }
 
     /// Converts one document. The aliases of YAML may add `max_expansion` bytes.
-    pub fn to_json(self, text: &str, max_expansion: usize) -> Result<Box<RawValue>, String> {
+    pub(crate) fn convert(
+        self,
+        text: &str,
+        max_expansion: usize,
+    ) -> Result<Box<RawValue>, Diagnostic> {
         match self {
             Self::Json => document::json(text),
             Self::Yaml => document::yaml(text, Some(max_expansion)),
@@ -62,14 +67,17 @@ impl Syntax {
     }
 
     /// Converts YAML with any number of documents to an array of them.
-    pub fn yaml_documents(text: &str, max_expansion: usize) -> Result<Box<RawValue>, String> {
+    pub(crate) fn convert_documents(
+        text: &str,
+        max_expansion: usize,
+    ) -> Result<Box<RawValue>, Diagnostic> {
         let documents = yaml::read(text, yaml::Rules::Document, Some(max_expansion))?;
         let documents: Vec<_> = documents.iter().map(|(_, json)| json).collect();
-        serde_json::value::to_raw_value(&documents).map_err(|error| error.to_string())
+        serde_json::value::to_raw_value(&documents).map_err(|error| Diagnostic::from(&error))
     }
 
-    /// Unlike [`Self::to_json`], this accepts YAML with tags and with any number of documents.
-    fn check(self, text: &str, max_expansion: Option<usize>) -> Result<(), String> {
+    /// Unlike [`Self::convert`], this accepts YAML with tags and with any number of documents.
+    fn check(self, text: &str, max_expansion: Option<usize>) -> Result<(), Diagnostic> {
         match self {
             Self::Json => document::json(text).map(drop),
             Self::Yaml => yaml::read(text, yaml::Rules::Stored, max_expansion).map(drop),
@@ -80,28 +88,23 @@ impl Syntax {
 
 impl Content {
     /// The value of a file in a folder. It has the bytes of the file without a byte-order mark, except that JSON, YAML and
-    /// TOML are converted to UTF-8. The error names the line.
-    pub fn of_file(name: &str, bytes: &[u8]) -> Result<Self, String> {
-        Self::of_file_within(name, bytes, None)
-    }
-
-    /// As [`Self::of_file`], but the aliases of YAML may add only `max_expansion` bytes.
-    pub(crate) fn of_file_within(
+    /// TOML are converted to UTF-8. The aliases of YAML may add only `max_expansion` bytes.
+    #[doc(hidden)]
+    pub fn of_file_within(
         name: &str,
         bytes: &[u8],
         max_expansion: Option<usize>,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, Diagnostic> {
         let Some(syntax) = Syntax::of_name(name) else {
             let bytes = bytes.strip_prefix(BYTE_ORDER_MARK).unwrap_or(bytes);
-            check_checkout(&String::from_utf8_lossy(bytes))?;
-            return Ok(Self::untyped(bytes));
+            let fault = checkout_fault(&String::from_utf8_lossy(bytes));
+            return fault.map_or_else(|| Ok(Self::untyped(bytes)), Err);
         };
         if kvs_system::text::is_gzip(bytes) {
-            return Err("it is compressed with gzip, but its name does not end with .gz".to_owned());
+            return Err("it is compressed with gzip, but its name does not end with .gz".into());
         }
-        let text = TextReader::new(bytes).and_then(TextReader::read_to_text);
-        let text = text.map_err(|error| error.to_string())?;
-        check_checkout(&text)?;
+        let text = TextReader::new(bytes).and_then(TextReader::read_to_text)?;
+        checkout_fault(&text).map_or(Ok(()), Err)?;
         syntax.check(&text, max_expansion)?;
         Ok(match (syntax, Self::untyped(text)) {
             (Syntax::Json, Self::Text(text)) => Self::SpacedJson(text),
@@ -111,26 +114,23 @@ impl Content {
     }
 }
 
-/// Refuses what Git leaves in place of the content of a file. The text may be only the start of the file.
-pub fn check_checkout(text: &str) -> Result<(), String> {
+/// Finds what Git leaves in place of the content of a file. The text may be only the start of the file.
+#[doc(hidden)]
+pub fn checkout_fault(text: &str) -> Option<Diagnostic> {
     if text.starts_with(LFS_POINTER) {
-        return Err("it is a pointer of Git LFS, not the content; run `git lfs pull`".to_owned());
+        return Some("it is a pointer of Git LFS, not the content; run `git lfs pull`".into());
     }
     let mut lines = text.lines().zip(1_u64..);
-    let Some((_, first)) = lines.find(|(line, _)| line.starts_with("<<<<<<< ")) else {
-        return Ok(());
-    };
-    if lines.any(|(line, _)| line == "=======")
-        && lines.any(|(line, _)| line.starts_with(">>>>>>> "))
-    {
-        return Err(format!("line {first}: a merge conflict begins here; resolve it"));
-    }
-    Ok(())
+    let (_, first) = lines.find(|(line, _)| line.starts_with("<<<<<<< "))?;
+    (lines.any(|(line, _)| line == "=======")
+        && lines.any(|(line, _)| line.starts_with(">>>>>>> ")))
+    .then(|| Diagnostic::new("a merge conflict begins here; resolve it").at_line(first))
 }
 
 /// Describes the first name that occurs twice in one object. That is valid JSON, but programs disagree about its meaning.
 /// The text may be only the start of the file.
-pub fn repeated_name(json: &str) -> Option<String> {
+#[doc(hidden)]
+pub fn first_repeated_name(json: &str) -> Option<Diagnostic> {
     // Arrays have a set too, which stays empty.
     let mut open: Vec<HashSet<String>> = Vec::new();
     let (mut string, mut last, mut is_escaped, mut line) = (None, "", false, 1_u64);
@@ -146,10 +146,8 @@ pub fn repeated_name(json: &str) -> Option<String> {
             (None, b':') => {
                 let name = serde_json::from_str(std::mem::take(&mut last)).ok()?;
                 if let Some(name) = open.last_mut()?.replace(name) {
-                    let name = escaped(&name);
-                    return Some(format!(
-                        "line {line}: the name {name} occurs twice in its object"
-                    ));
+                    let cause = format!("the name {} occurs twice in its object", escaped(&name));
+                    return Some(Diagnostic::new(cause).at_line(line));
                 }
             }
             _ => {}
@@ -163,6 +161,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::import::{check_checkout, repeated_name};
 
     #[test]
     fn valid_yaml_is_stored_although_json_cannot_express_it() {

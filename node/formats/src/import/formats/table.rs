@@ -14,7 +14,8 @@ pub use self::numbers::Decimal;
 use self::numbers::{Cell, classify};
 use super::super::records::MAX_LENGTH;
 use super::content::{object, quoted};
-use super::{Content, Entries, Entry, Found, Interrupted, Options};
+use super::{Content, Entry, Interrupted, Item, Items, Options};
+use crate::diagnostic::{Diagnostic, Remedy};
 
 const DELIMITERS: [u8; 4] = *b",;\t|";
 /// The bytes at the start in which the delimiter and the header are searched.
@@ -22,20 +23,21 @@ const SAMPLE: usize = 64 << 10;
 /// The columns with the keys, by preference, unless one is given.
 const KEY_COLUMNS: [&str; 3] = ["key", "id", "name"];
 
-pub(super) fn read<'a>(mut text: TextReader<'a>, options: &Options) -> Entries<'a> {
+pub(super) fn read<'a>(mut text: TextReader<'a>, options: &Options) -> Items<'a> {
     let sample = text.peek(SAMPLE);
-    let invalid =
-        |message: String| -> Entries<'a> { Box::new(std::iter::once(Ok(Found::Invalid(message)))) };
+    let invalid = |message: Diagnostic| -> Items<'a> {
+        Box::new(std::iter::once(Ok(Item::Invalid(message))))
+    };
     let layout = match Layout::find(&sample) {
         Ok(layout) => layout,
         Err(message) => return invalid(message),
     };
-    let rows: Entries<'a> = match Table::new(text, &layout, options) {
+    let rows: Items<'a> = match Table::new(text, &layout, options) {
         Ok(table) => Box::new(table),
         Err(message) => invalid(message),
     };
     // Also before an error, since a header that was taken for a title may be its cause.
-    let left_out = |name| Ok(Found::LeftOut { name, kind: "title row" });
+    let left_out = |name| Ok(Item::LeftOut { name, kind: "title row" });
     Box::new(layout.titles.into_iter().map(left_out).chain(rows))
 }
 
@@ -60,7 +62,7 @@ struct Layout {
 }
 
 impl Layout {
-    fn find(sample: &[u8]) -> Result<Self, String> {
+    fn find(sample: &[u8]) -> Result<Self, Diagnostic> {
         let filled = |row: &ByteRecord| row.iter().filter(|cell| !is_blank(cell)).count();
         let rated = DELIMITERS.into_iter().filter_map(|delimiter| {
             let rows: Vec<_> = reader(sample, delimiter).into_byte_records().flatten().collect();
@@ -78,7 +80,7 @@ impl Layout {
         let columns: Vec<_> = rows[skipped].iter().map(name).collect();
         let mut names = HashSet::new();
         if let Some(twice) = columns.iter().find(|name| !name.is_empty() && !names.insert(*name)) {
-            return Err(format!("two columns have the name {}", escaped(twice)));
+            return Err(format!("two columns have the name {}", escaped(twice)).into());
         }
         let is_spaced = rows[skipped].iter().skip(1).all(|cell| cell.starts_with(b" "));
         let title = |row: &ByteRecord| row.iter().find(|cell| !is_blank(cell)).map(name);
@@ -102,7 +104,7 @@ impl Layout {
         self.decimals.iter().map(known).collect()
     }
 
-    fn key_column(&self, given: Option<&str>) -> Result<usize, String> {
+    fn key_column(&self, given: Option<&str>) -> Result<usize, Diagnostic> {
         let find =
             |wanted: &str| self.columns.iter().position(|name| name.eq_ignore_ascii_case(wanted));
         let names = || {
@@ -111,14 +113,15 @@ impl Layout {
             names.join(", ")
         };
         match given {
-            Some(given) => find(given)
-                .ok_or_else(|| format!("no column is named {}; there are {}", given, names())),
+            Some(given) => find(given).ok_or_else(|| {
+                format!("no column is named {}; there are {}", given, names()).into()
+            }),
             None => KEY_COLUMNS.into_iter().find_map(find).ok_or_else(|| {
-                format!(
-                    "name the column with the keys, such as --key {}; there are {}",
-                    self.columns[0],
+                Diagnostic::new(format!(
+                    "none of the columns {} is known to have the keys",
                     names()
-                )
+                ))
+                .with_remedy(Remedy::KeyColumn(escaped(&self.columns[0]).to_string()))
             }),
         }
     }
@@ -141,11 +144,11 @@ struct Table<'a> {
     /// The notation that the file shows, for each column.
     decimals: Vec<Option<Decimal>>,
     /// About the first number that stays text. It is taken once it is due.
-    note: OnceCell<Option<String>>,
+    note: OnceCell<Option<Diagnostic>>,
 }
 
 impl<'a> Table<'a> {
-    fn new(text: TextReader<'a>, layout: &Layout, options: &Options) -> Result<Self, String> {
+    fn new(text: TextReader<'a>, layout: &Layout, options: &Options) -> Result<Self, Diagnostic> {
         let key = layout.key_column(options.key_column.as_deref())?;
         let columns = layout.columns.clone();
         let mut others = (0..columns.len()).filter(|at| *at != key && !columns[*at].is_empty());
@@ -173,39 +176,32 @@ impl<'a> Table<'a> {
         bytes.drain(..length.min(bytes.len()))
     }
 
-    fn entry(&self, row: &ByteRecord, line: u64) -> Result<Option<Entry>, String> {
+    fn entry(&self, row: &ByteRecord, line: u64) -> Result<Option<Entry>, Diagnostic> {
         if row.iter().all(is_blank) {
             return Ok(None);
         }
-        self.rows.get_ref().text.text(row.as_slice(), line).map_err(|error| error.to_string())?;
+        self.rows.get_ref().text.text(row.as_slice(), line)?;
         let cell = |at: usize| {
             let text = std::str::from_utf8(row.get(at).unwrap_or_default()).unwrap_or_default();
             text.strip_prefix(' ').filter(|_| self.is_spaced).unwrap_or(text)
         };
+        let invalid = |cause: String| Err(Diagnostic::new(cause).at_line(line));
         let is_extra = |at: &usize| self.columns.get(*at).is_none_or(String::is_empty);
         let extra = (0..row.len()).filter(is_extra).find(|at| !cell(*at).trim().is_empty());
         if let Some(extra) = extra {
             let column = extra + 1;
-            return Err(format!(
-                "line {line}: column {column} has a value, but no name in the header"
-            ));
+            return invalid(format!("column {column} has a value, but no name in the header"));
         }
         if let Some(missing) = self
             .columns
             .get(row.len()..)
             .and_then(|names| names.iter().find(|name| !name.is_empty()))
         {
-            return Err(format!(
-                "line {line}: the row ends before the column {}",
-                escaped(missing)
-            ));
+            return invalid(format!("the row ends before the column {}", escaped(missing)));
         }
         let name = cell(self.key).trim().to_owned();
         if name.is_empty() {
-            return Err(format!(
-                "line {line}: the key in column {} is empty",
-                self.columns[self.key]
-            ));
+            return invalid(format!("the key in column {} is empty", self.columns[self.key]));
         }
         let content = match self.value {
             Some(value) => self.content(line, value, &name, cell(value))?,
@@ -215,25 +211,28 @@ impl<'a> Table<'a> {
     }
 
     /// The content of a cell in the column `at`. `name` is that of the column, or the key of a single value.
-    fn content(&self, line: u64, at: usize, name: &str, text: &str) -> Result<Content, String> {
+    fn content(&self, line: u64, at: usize, name: &str, text: &str) -> Result<Content, Diagnostic> {
         let shown = self.decimals.get(at).copied().flatten();
-        let place = || format!("line {line}, column {}", at + 1);
+        let placed = |diagnostic: Diagnostic| diagnostic.at_line(line).at_column(at + 1);
         let cell = classify(name, text, self.decimal, shown);
-        Ok(match cell.map_err(|reason| format!("{}: {reason}", place()))? {
+        Ok(match cell.map_err(placed)? {
             Cell::Plain => Content::text(text),
             Cell::Number(json) => Content::text(json),
             Cell::Text => Content::Text(text.to_owned()),
             Cell::NumberAsText => {
-                let advice =
-                    "to store such cells as numbers, pass --decimal comma or --decimal point";
-                self.note.get_or_init(|| Some(format!("{}: {text} stays text; {advice}", place())));
+                let note = || Diagnostic::new("the number stays text").with_value(text);
+                self.note.get_or_init(|| Some(placed(note().with_remedy(Remedy::Decimal))));
                 Content::Text(text.to_owned())
             }
         })
     }
 
     /// All cells but the key. Numbers, `true` and `false` stay as they are, and all else is text.
-    fn object<'b>(&self, line: u64, cell: impl Fn(usize) -> &'b str) -> Result<Content, String> {
+    fn object<'b>(
+        &self,
+        line: u64,
+        cell: impl Fn(usize) -> &'b str,
+    ) -> Result<Content, Diagnostic> {
         let named = self
             .columns
             .iter()
@@ -248,17 +247,17 @@ impl<'a> Table<'a> {
                 _ => (name, quoted(text)),
             })
         });
-        let json = object(members.collect::<Result<Vec<_>, String>>()?);
+        let json = object(members.collect::<Result<Vec<_>, Diagnostic>>()?);
         Ok(RawValue::from_string(json.clone()).map_or(Content::Text(json), Content::Json))
     }
 }
 
 impl Iterator for Table<'_> {
-    type Item = Result<Found, Interrupted>;
+    type Item = Result<Item, Interrupted>;
 
     fn next(&mut self) -> Option<Self::Item> {
         if let Some(note) = self.note.get_mut().and_then(Option::take) {
-            return Some(Ok(Found::Note(note)));
+            return Some(Ok(Item::Note(note)));
         }
         let mut row = ByteRecord::new();
         loop {
@@ -277,12 +276,12 @@ impl Iterator for Table<'_> {
             let line = row.position().map_or(line, csv::Position::line);
             let delimiter = self.delimiter;
             if let Err(reason) = check_quotes(self.take_row(), delimiter) {
-                return Some(Ok(Found::Invalid(format!("line {line}: {reason}"))));
+                return Some(Ok(Item::Invalid(Diagnostic::new(reason).at_line(line))));
             }
             match self.entry(&row, line) {
                 Ok(None) => {}
-                Ok(Some(entry)) => return Some(Ok(Found::Entry(entry))),
-                Err(message) => return Some(Ok(Found::Invalid(message))),
+                Ok(Some(entry)) => return Some(Ok(Item::Entry(entry))),
+                Err(message) => return Some(Ok(Item::Invalid(message))),
             }
         }
     }

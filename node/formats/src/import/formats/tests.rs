@@ -2,6 +2,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::*;
+use crate::diagnostic::Audience;
 use crate::import::keys::Keys;
 
 const SPLIT: Options =
@@ -13,9 +14,11 @@ fn read_as(name: &str, text: &str, options: &Options) -> Vec<(String, String)> {
         Format::detect(name, text, true).unwrap_or_else(|reason| panic!("{name}: {reason}"));
     let entries = read(format, TextReader::new(text.as_bytes()).unwrap(), options);
     let described = entries.map(|found| match found {
-        Err(Interrupted { line: 1, error }) => ("error".to_owned(), error.to_string()),
+        Err(Interrupted { line: 1, error }) => {
+            ("error".to_owned(), Diagnostic::from(error).sentence(Audience::Import))
+        }
         Err(interrupted) => panic!("{interrupted:?}"),
-        Ok(Found::Entry(Entry { name, content, flags, .. })) => {
+        Ok(Item::Entry(Entry { name, content, flags, .. })) => {
             let kind = match content {
                 Content::Json(_) | Content::SpacedJson(_) => "",
                 Content::Document(..) | Content::Text(_) => "text ",
@@ -25,9 +28,9 @@ fn read_as(name: &str, text: &str, options: &Options) -> Vec<(String, String)> {
             let value = String::from_utf8_lossy(content.as_bytes()).into_owned();
             (name, format!("{kind}{value}{}", flags.unwrap_or_default()))
         }
-        Ok(Found::LeftOut { name, kind }) => (name, format!("left out {kind}")),
-        Ok(Found::Invalid(message)) => ("error".to_owned(), message),
-        Ok(Found::Note(message)) => ("note".to_owned(), message),
+        Ok(Item::LeftOut { name, kind }) => (name, format!("left out {kind}")),
+        Ok(Item::Invalid(message)) => ("error".to_owned(), message.sentence(Audience::Import)),
+        Ok(Item::Note(message)) => ("note".to_owned(), message.sentence(Audience::Import)),
     });
     described.collect()
 }
@@ -357,7 +360,7 @@ fn tables_have_a_key_column_and_values() {
     refused("a.csv", "key,value\na,1\"\nb,\"2\nc,3\n", &["line 3", "not closed"]);
     refused("a.csv", "key,value\na,\"1\nb,\"2\"\n", &["line 2", "follows a closing"]);
     refused("a.csv", "key,value\na,\"Big\" Joe\n", &["line 2", "follows a closing"]);
-    let missing = "name the column with the keys, such as --key 1; there are 1, x, y";
+    let missing = "none of the columns 1, x, y is known to have the keys; name the column with the keys, such as --key 1";
     check("a.csv", "id,,\n1,x,y\n", [("id", "left out title row"), ("error", missing)]);
     refused("a.csv", "key,value\n,1\n", &["line 2", "key", "empty"]);
     refused("a.csv", "sku,price\na,1\n", &["--key sku", "sku, price"]);
@@ -372,7 +375,7 @@ fn a_number_that_has_two_meanings_needs_its_decimal_mark() {
             refused(
                 "a.csv",
                 &table.replace(';', delimiter),
-                &["line 3, column 2", "1200", "--decimal"],
+                &["line 3, column 2", "(found: ", "1.200)", "--decimal"],
             );
         }
     }
@@ -383,7 +386,7 @@ fn a_number_that_has_two_meanings_needs_its_decimal_mark() {
         [("a", r#"{"kg":0.125}"#), ("b", r#"{"kg":1.200}"#)],
     );
     refused("a.csv", "id,kg\na,\"0,5\"\nb,1.200\n", &["line 3", "--decimal"]);
-    let note = "line 2, column 2: 1,200 stays text; to store such cells as numbers, pass --decimal comma or --decimal point";
+    let note = "line 2, column 2: the number stays text; to store such cells as numbers, pass --decimal comma or --decimal point (found: 1,200)";
     check(
         "a.csv",
         "key;value\na;1,200\nb;3,50\n",
@@ -490,8 +493,8 @@ fn a_file_with_a_record_for_each_key_is_not_read_whole() {
     ] {
         let file = io::Read::chain(begin.as_bytes(), Endless { item: item.as_bytes(), at: 0 });
         let entries = read(format, TextReader::new(file).unwrap(), &SPLIT);
-        let count = 2 * READ_AHEAD / size_of::<Found>();
-        let found = entries.take(count).filter(|found| matches!(found, Ok(Found::Entry(_))));
+        let count = 2 * READ_AHEAD / size_of::<Item>();
+        let found = entries.take(count).filter(|found| matches!(found, Ok(Item::Entry(_))));
         assert_eq!(found.count(), count, "{}", format.name());
     }
 }
@@ -517,8 +520,8 @@ fn what_is_before_an_error_is_left_out_unless_it_is_much() {
     refused("a.json", "{\"a\":1} {", &["expected the end of the file"]);
     refused("redis.json", "{\"a:b\":\"1\",", &["expected a name", "the end of the file"]);
     let list = read(Format::Redis, TextReader::new(&b"[1]"[..]).unwrap(), &SPLIT).next();
-    let Some(Ok(Found::Invalid(message))) = list else { panic!("{list:?}") };
-    assert!(message.contains("with a member for each key"), "{message}");
+    let Some(Ok(Item::Invalid(message))) = list else { panic!("{list:?}") };
+    assert!(message.cause.contains("with a member for each key"), "{message}");
 
     let many = format!("{{{}x", "\"a:b\":\"1\",".repeat(READ_AHEAD / 64));
     let entries: Vec<_> =
@@ -533,9 +536,9 @@ fn a_binary_value_of_redis_does_not_affect_the_others() {
     let entries = read(Format::Redis, TextReader::new(&text[..]).unwrap(), &SPLIT);
     let found: Vec<_> = entries
         .map(|found| match found.unwrap() {
-            Found::Entry(entry) => entry.name,
-            Found::Invalid(message) | Found::Note(message) => message,
-            Found::LeftOut { name, .. } => panic!("{name}"),
+            Item::Entry(entry) => entry.name,
+            Item::Invalid(message) | Item::Note(message) => message.to_string(),
+            Item::LeftOut { name, .. } => panic!("{name}"),
         })
         .collect();
     assert_eq!(

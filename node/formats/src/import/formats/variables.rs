@@ -3,17 +3,18 @@
 //! No library reads them here: those for `.env` replace `$NAME` by a variable of this machine, and java-properties refuses
 //! characters beyond U+FFFF.
 
-use kvs_system::text::{TextReader, escaped};
+use kvs_system::text::TextReader;
 
 use super::super::records::MAX_LENGTH;
 use super::lines::{Lines, too_long};
-use super::{Content, Entries, Entry, Found, Interrupted};
+use super::{Content, Entry, Interrupted, Item, Items};
+use crate::diagnostic::Diagnostic;
 
 /// The white space of `.properties`.
 const BLANKS: [char; 3] = [' ', '\t', '\u{c}'];
 
 /// Reads `.env` as Docker Compose and python-dotenv do, but without replacing variables.
-pub(super) fn env(text: TextReader<'_>) -> Entries<'_> {
+pub(super) fn env(text: TextReader<'_>) -> Items<'_> {
     let mut variables =
         Variables { lines: Lines::new(text), ahead: String::new(), parsed: 0, line: 1 };
     Box::new(std::iter::from_fn(move || variables.next().transpose()))
@@ -30,7 +31,7 @@ struct Variables<'a> {
 }
 
 impl Variables<'_> {
-    fn next(&mut self) -> Result<Option<Found>, Interrupted> {
+    fn next(&mut self) -> Result<Option<Item>, Interrupted> {
         while self.parsed < self.ahead.len() || self.read_ahead(1)? {
             let assignment = assignment(&self.ahead[self.parsed..]);
             // The closing mark may be in a later line. Twice as much is read each time, so that long values take no longer
@@ -46,11 +47,11 @@ impl Variables<'_> {
                 Ok((None, length)) => (None, length),
                 Ok((Some((name, value)), length)) => {
                     let entry = Entry::new(self.line, name, Content::text(value));
-                    (Some(Found::Entry(entry)), length)
+                    (Some(Item::Entry(entry)), length)
                 }
                 Err(problem) => {
-                    let reason = format!("line {}: {}", self.line, problem.reason);
-                    (Some(Found::Invalid(reason)), rest.find('\n').map_or(rest.len(), |at| at + 1))
+                    let reason = problem.reason.at_line(self.line);
+                    (Some(Item::Invalid(reason)), rest.find('\n').map_or(rest.len(), |at| at + 1))
                 }
             };
             self.line += rest[..length].matches('\n').count() as u64;
@@ -76,13 +77,13 @@ impl Variables<'_> {
 }
 
 struct Problem {
-    reason: String,
+    reason: Diagnostic,
     /// Whether a later line may close a value in quotes.
     is_unclosed: bool,
 }
 
-impl From<String> for Problem {
-    fn from(reason: String) -> Self {
+impl From<Diagnostic> for Problem {
+    fn from(reason: Diagnostic) -> Self {
         Self { reason, is_unclosed: false }
     }
 }
@@ -100,10 +101,10 @@ fn assignment(text: &str) -> Result<(Option<(String, String)>, usize), Problem> 
     let line = exported.unwrap_or(line).trim_start();
     let name = line.split_once('=').map(|(name, _)| name.trim());
     // Without its text: after a forgotten quotation mark, it can be a part of a secret.
-    let name = name.ok_or_else(|| "there is no `=` and so no value".to_owned())?;
+    let name = name.ok_or_else(|| Diagnostic::new("there is no `=` and so no value"))?;
     let is_part = |c: char| c.is_alphanumeric() || matches!(c, '_' | '-' | '.' | '/' | '[' | ']');
     if name.is_empty() || !name.chars().all(is_part) {
-        return Err("what is before `=` is not the name of a variable".to_owned().into());
+        return Err(Diagnostic::new("what is before `=` is not the name of a variable").into());
     }
     let value = text.split_once('=').map_or("", |(_, value)| value);
     let trimmed = value.trim_start_matches([' ', '\t']);
@@ -112,14 +113,16 @@ fn assignment(text: &str) -> Result<(Option<(String, String)>, usize), Problem> 
         return Ok((Some((name.to_owned(), without_comment(value).to_owned())), length));
     };
     let unclosed = || Problem {
-        reason: format!("key {name}: its value has no closing {quote}"),
+        reason: Diagnostic::new(format!("its value has no closing {quote}")).of_key(name),
         is_unclosed: true,
     };
     let (value, rest) = unquote(&trimmed[1..], quote).ok_or_else(unclosed)?;
     let (trailing, after) = rest.split_once('\n').unwrap_or((rest, ""));
     let trailing = trailing.trim();
     if !trailing.is_empty() && !trailing.starts_with('#') {
-        return Err(format!("key {name}: there is text after the closing {quote}").into());
+        return Err(Diagnostic::new(format!("there is text after the closing {quote}"))
+            .of_key(name)
+            .into());
     }
     Ok((Some((name.to_owned(), value)), text.len() - after.len()))
 }
@@ -165,12 +168,12 @@ fn unquote(text: &str, quote: char) -> Option<(String, &str)> {
 }
 
 /// Reads `.properties` by the rules of `java.util.Properties.load`.
-pub(super) fn properties(text: TextReader<'_>) -> Entries<'_> {
+pub(super) fn properties(text: TextReader<'_>) -> Items<'_> {
     let mut lines = Lines::new(text);
     Box::new(std::iter::from_fn(move || next_property(&mut lines).transpose()))
 }
 
-fn next_property(lines: &mut Lines<'_>) -> Result<Option<Found>, Interrupted> {
+fn next_property(lines: &mut Lines<'_>) -> Result<Option<Item>, Interrupted> {
     let (mut line, mut logical) = (0, String::new());
     while let Some(next) = lines.next()? {
         let next = next.trim_start_matches(BLANKS);
@@ -193,8 +196,8 @@ fn next_property(lines: &mut Lines<'_>) -> Result<Option<Found>, Interrupted> {
         return Ok(None);
     }
     Ok(Some(match property(&logical) {
-        Ok((name, value)) => Found::Entry(Entry::new(line, name, Content::text(value))),
-        Err(reason) => Found::Invalid(format!("line {line}: {reason}")),
+        Ok((name, value)) => Item::Entry(Entry::new(line, name, Content::text(value))),
+        Err(reason) => Item::Invalid(reason.at_line(line)),
     }))
 }
 
@@ -203,7 +206,7 @@ fn continues(line: &str) -> bool {
     (line.len() - line.trim_end_matches('\\').len()) % 2 == 1
 }
 
-fn property(line: &str) -> Result<(String, String), String> {
+fn property(line: &str) -> Result<(String, String), Diagnostic> {
     let mut is_escaped = false;
     let ends_name = |c: char| {
         let ends = !is_escaped && (BLANKS.contains(&c) || matches!(c, '=' | ':'));
@@ -220,7 +223,7 @@ fn is_hex(digits: &str) -> bool {
     digits.len() == 4 && digits.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
-fn unescape(text: &str) -> Result<String, String> {
+fn unescape(text: &str) -> Result<String, Diagnostic> {
     // UTF-16, since a character beyond U+FFFF has two escapes.
     let mut units = Vec::with_capacity(text.len());
     let mut rest = text.chars();
@@ -233,7 +236,8 @@ fn unescape(text: &str) -> Result<String, String> {
             (_, Some('u')) => {
                 let digits: String = rest.by_ref().take(4).collect();
                 let unit = u16::from_str_radix(&digits, 16).ok().filter(|_| is_hex(&digits));
-                let malformed = || format!("\\u{} is not \\u and four digits", escaped(&digits));
+                let malformed =
+                    || Diagnostic::new("\\u is not followed by four digits").with_value(&digits);
                 units.push(unit.ok_or_else(malformed)?);
                 continue;
             }
@@ -242,5 +246,5 @@ fn unescape(text: &str) -> Result<String, String> {
         };
         units.extend_from_slice(c.encode_utf16(&mut [0; 2]));
     }
-    String::from_utf16(&units).map_err(|_error| "half of a character in \\u escapes".to_owned())
+    String::from_utf16(&units).map_err(|_error| "half of a character in \\u escapes".into())
 }

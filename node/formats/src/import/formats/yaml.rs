@@ -11,6 +11,7 @@ use kvs_system::text::escaped;
 use serde_json::value::RawValue;
 
 use super::content::{members, number, object, quoted};
+use crate::diagnostic::Diagnostic;
 
 /// How many times its own length the aliases of a text may add, each with the most bytes that this factor allows. Without
 /// a limit, aliases of aliases could expand to any size. 64 MiB is the largest value that a node can be configured to accept.
@@ -38,7 +39,7 @@ pub(super) fn read(
     text: &str,
     rules: Rules,
     max_expansion: Option<usize>,
-) -> Result<Vec<(u64, Box<RawValue>)>, String> {
+) -> Result<Vec<(u64, Box<RawValue>)>, Diagnostic> {
     read_with(text, rules, max_expansion, || ())
 }
 
@@ -48,7 +49,7 @@ pub(super) fn read_with(
     rules: Rules,
     max_expansion: Option<usize>,
     checkpoint: fn(),
-) -> Result<Vec<(u64, Box<RawValue>)>, String> {
+) -> Result<Vec<(u64, Box<RawValue>)>, Diagnostic> {
     let mut options = Options::default();
     options.emit_comments = false;
     let [small, large] =
@@ -58,7 +59,9 @@ pub(super) fn read_with(
     for event in Parser::new_from_str_with_options(text, options) {
         let (mut event, span) = event.map_err(|error| {
             let (line, column) = (error.marker().line(), error.marker().col() + 1);
-            format!("line {line}, column {column}: not YAML: {}", error.info())
+            Diagnostic::new(format!("not YAML: {}", error.info()))
+                .at_line(line as u64)
+                .at_column(column)
         })?;
         if let Event::Scalar(text, style, ..) = &mut event
             && rules == Rules::Manifest
@@ -70,7 +73,7 @@ pub(super) fn read_with(
             checkpoint();
         }
         let line = span.start.line();
-        builder.handle(event, line).map_err(|reason| format!("line {line}: {reason}"))?;
+        builder.handle(event, line).map_err(|reason| reason.at_line(line as u64))?;
     }
     Ok(builder.documents)
 }
@@ -152,7 +155,7 @@ enum Name {
 }
 
 impl Builder {
-    fn handle(&mut self, event: Event<'_>, line: usize) -> Result<(), String> {
+    fn handle(&mut self, event: Event<'_>, line: usize) -> Result<(), Diagnostic> {
         match event {
             Event::DocumentStart(..) => {
                 self.line = line as u64;
@@ -177,7 +180,7 @@ impl Builder {
                 self.repeat(json.len())?;
                 let Some(name) = self.awaited_name() else { return self.push(json, 0) };
                 if json.starts_with(['[', '{']) {
-                    return Err(NOT_A_NAME.to_owned());
+                    return Err(NOT_A_NAME.into());
                 }
                 *name = Some(Name::Member(serde_json::from_str(&json).unwrap_or(json)));
                 Ok(())
@@ -206,9 +209,9 @@ impl Builder {
         }
     }
 
-    fn open(&mut self, anchor: usize, tag: Option<&Tag>, items: Items) -> Result<(), String> {
+    fn open(&mut self, anchor: usize, tag: Option<&Tag>, items: Items) -> Result<(), Diagnostic> {
         if self.awaited_name().is_some() {
-            return Err(NOT_A_NAME.to_owned());
+            return Err(NOT_A_NAME.into());
         }
         match tag.map(|tag| (tag.core_suffix(), tag)) {
             Some((None, tag)) if self.rules == Rules::Document => return Err(unsupported(tag)),
@@ -218,20 +221,25 @@ impl Builder {
         Ok(())
     }
 
-    fn repeat(&mut self, length: usize) -> Result<(), String> {
+    fn repeat(&mut self, length: usize) -> Result<(), Diagnostic> {
         let left = self.left.checked_sub(length);
         self.left = left.ok_or("the aliases expand to much more than the file")?;
         Ok(())
     }
 
     /// Keeps a node for the aliases of its anchor.
-    fn keep(&mut self, anchor: usize, json: &str) -> Result<(), String> {
+    fn keep(&mut self, anchor: usize, json: &str) -> Result<(), Diagnostic> {
         self.repeat(json.len())?;
         self.anchors.insert(anchor, json.to_owned());
         Ok(())
     }
 
-    fn scalar(&self, text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<String, String> {
+    fn scalar(
+        &self,
+        text: &str,
+        style: ScalarStyle,
+        tag: Option<&Tag>,
+    ) -> Result<String, Diagnostic> {
         match (self.rules, tag) {
             (Rules::Document, _) => scalar(text, style, tag),
             (Rules::Manifest, Some(tag)) if tag.original() == "!!binary" => binary(text),
@@ -243,13 +251,13 @@ impl Builder {
     }
 
     /// Adds a complete node to the innermost collection, or as a document.
-    fn push(&mut self, json: String, anchor: usize) -> Result<(), String> {
+    fn push(&mut self, json: String, anchor: usize) -> Result<(), Diagnostic> {
         if anchor != 0 {
             self.keep(anchor, &json)?;
         }
         match self.open.last_mut().map(|collection| &mut collection.items) {
             None => {
-                let json = RawValue::from_string(json).map_err(|error| error.to_string())?;
+                let json = RawValue::from_string(json).map_err(|error| Diagnostic::from(&error))?;
                 self.documents.push((self.line, json));
                 Ok(())
             }
@@ -261,20 +269,22 @@ impl Builder {
                 Some(Name::Member(name)) => {
                     let is_repeated = names.insert(name.clone(), members.len()).is_some();
                     if is_repeated && self.rules != Rules::Manifest {
-                        return Err(format!("the name {} occurs twice in its map", escaped(&name)));
+                        return Err(
+                            format!("the name {} occurs twice in its map", escaped(&name)).into()
+                        );
                     }
                     members.push((name, json));
                     Ok(())
                 }
                 Some(Name::Merge) => merge(&json, merged),
-                None => Err("a name is missing".to_owned()),
+                None => Err("a name is missing".into()),
             },
         }
     }
 }
 
 /// Adds the members of a map, or of each map in a list.
-fn merge(json: &str, merged: &mut Vec<(String, String)>) -> Result<(), String> {
+fn merge(json: &str, merged: &mut Vec<(String, String)>) -> Result<(), Diagnostic> {
     let maps = match serde_json::from_str::<Vec<&RawValue>>(json) {
         Ok(maps) => maps.into_iter().map(RawValue::get).collect(),
         Err(_) => vec![json],
@@ -303,7 +313,7 @@ impl Items {
     }
 }
 
-fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<String, String> {
+fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<String, Diagnostic> {
     let type_name = tag.map(|tag| (tag.core_suffix(), tag));
     match type_name {
         None if style == ScalarStyle::Plain => Ok(plain(text)),
@@ -315,14 +325,15 @@ fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<String, S
     }
 }
 
-fn binary(base64: &str) -> Result<String, String> {
+fn binary(base64: &str) -> Result<String, Diagnostic> {
     let bytes = STANDARD.decode(base64.split_ascii_whitespace().collect::<String>()).ok();
     let text = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
     Ok(quoted(&text.ok_or("the value of !!binary is not text in base64")?))
 }
 
-fn unsupported(tag: &Tag) -> String {
-    format!("the tag {} has no meaning in JSON; remove it", escaped(&tag.original()))
+/// A password that begins with `!` and has no quotation marks is read as a tag.
+fn unsupported(tag: &Tag) -> Diagnostic {
+    Diagnostic::new("a tag has no meaning in JSON; remove or quote it").with_value(tag.original())
 }
 
 fn plain(text: &str) -> String {

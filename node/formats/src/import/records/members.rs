@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 
 use super::{Place, RawRecord, ReadError, Records};
+use crate::diagnostic::{Diagnostic, json_reason};
 
 /// What `serde_json` says of text after a value.
 const TRAILING: &str = "trailing characters";
@@ -160,7 +161,7 @@ impl<'a> Members<'a> {
             Err(error) => return Err(io::Error::new(io::ErrorKind::InvalidData, error)),
         };
         serde_json::from_str(&text).map(Ok).map_err(|error| {
-            let reason = match (super::reason(&error), place) {
+            let reason = match (json_reason(&error), place) {
                 (reason, Place::Name) if reason == TRAILING => "expected `:`".to_owned(),
                 (reason, _) if reason == TRAILING => "expected `,` or `}`".to_owned(),
                 (reason, _) => reason,
@@ -182,6 +183,5 @@ impl<'a> Members<'a> {
 
 fn invalid(line: u64, name: &str, reason: &str) -> io::Error {
     let place = if name.is_empty() { String::new() } else { format!(", in {}", escaped(name)) };
-    let reason = format!("line {line}: not JSON: {reason}{place}");
-    io::Error::new(io::ErrorKind::InvalidData, reason)
+    Diagnostic::new(format!("not JSON: {reason}{place}")).at_line(line).into()
 }

@@ -2,6 +2,8 @@
 
 use std::net::Ipv4Addr;
 
+use crate::diagnostic::{Diagnostic, Remedy};
+
 /// Separators of thousands that go with either decimal mark. Plain spaces are left out, since telephone numbers have them.
 const SEPARATORS: [char; 4] = ['\u{a0}', '\u{202f}', '\'', '’'];
 
@@ -72,7 +74,7 @@ pub(super) fn classify(
     text: &str,
     given: Option<Decimal>,
     shown: Option<Decimal>,
-) -> Result<Cell, String> {
+) -> Result<Cell, Diagnostic> {
     if !text.contains(['.', ',']) && !text.contains(SEPARATORS) {
         return Ok(Cell::Plain);
     }
@@ -89,9 +91,11 @@ pub(super) fn classify(
     }
     match (point, comma) {
         (Some(point), _) if point != text => Ok(Cell::NumberAsText),
-        (Some(_), Some(comma)) if shown != Some(Decimal::Point) => Err(format!(
-            "{text} is ambiguous; pass --decimal comma if it means {comma}, or --decimal point if it has a fraction"
-        )),
+        (Some(_), Some(_)) if shown != Some(Decimal::Point) => {
+            Err(Diagnostic::new("the number is ambiguous")
+                .with_value(text)
+                .with_remedy(Remedy::AmbiguousDecimal))
+        }
         (Some(_), _) => Ok(Cell::Plain),
         (None, _) => Ok(Cell::NumberAsText),
     }

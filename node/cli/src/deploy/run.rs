@@ -1,0 +1,65 @@
+//! The steps from a target to its deployments, for `kvs apply` and for the operator.
+
+use super::check::Check;
+use super::interruption::Interruption;
+use super::plan::Plan;
+use super::review::Review;
+use super::rollout::Rollout;
+use super::writer::Writer;
+use crate::fault::Fault;
+
+/// The person or program that can end a run before its first write.
+pub(super) trait Supervisor {
+    type Stop: From<Fault>;
+
+    /// Sees the plans before the safeguards do.
+    async fn inspect(&mut self, plans: &[Plan<'_>]) -> Result<(), Self::Stop>;
+
+    /// The end of a run that the safeguards have refused.
+    fn refusal(reasons: Fault) -> Self::Stop;
+
+    /// Has the last word about plans that the safeguards have accepted.
+    fn confirm(&self, plans: &[Plan<'_>]) -> Result<(), Self::Stop>;
+
+    /// Runs the rollout, and decides what interrupts it.
+    async fn watch(
+        &self,
+        rollout: impl AsyncFnOnce(Interruption) -> Result<(), Fault>,
+    ) -> Result<(), Self::Stop>;
+}
+
+#[derive(Debug)]
+pub(super) struct Run<'a> {
+    pub(super) review: Review<'a>,
+    pub(super) writer: Writer<'a>,
+    pub(super) check: Option<&'a Check>,
+    /// Whether a commit that changes nothing may be recorded, for which nobody is asked.
+    pub(super) records_commit: bool,
+}
+
+impl Run<'_> {
+    pub(super) async fn apply<S: Supervisor>(&self, supervisor: &mut S) -> Result<(), S::Stop> {
+        let Self { review, writer, check, records_commit } = self;
+        let (writer, check) = (*writer, *check);
+        let (message, commit) =
+            (review.message.unwrap_or_default(), review.target.commit.as_deref());
+        let states = review.read_states().await?;
+        let plans = &review.plans(&states).await;
+        supervisor.inspect(plans).await?;
+        let reasons = review.reasons(plans, check.zip(Some(writer.options.timeout.into()))).await?;
+        super::review::refuse(reasons, "Nothing was changed.").map_err(S::refusal)?;
+        supervisor.confirm(plans)?;
+        let rollout = async |interruption| {
+            Box::pin(Rollout { writer, plans, message, commit, check, interruption }.run()).await
+        };
+        supervisor.watch(rollout).await?;
+        if *records_commit {
+            for plan in review.stages_to_record(plans).await? {
+                if let Some(kind) = review.kind_of_record(plan) {
+                    writer.record_commit((plan, kind), message, commit).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+}
