@@ -115,11 +115,11 @@ manifests: setup ## write the generated files: the OpenAPI document, reference p
 test-all: ## run the linters and all tests except the long runs, which needs root
 	@scripts/test-all
 
-test-system: ## run the tests that need root or a server: partitions, full disks, S3, SOPS, Helm, Lua, the rolling upgrade
+test-system: ## run the tests that need root or a server: partitions, full disks, S3, SOPS, Helm, Kustomize, Lua, the rolling upgrade
 	@scripts/setup system
 	@node/tests/power/selftest
 	@e2e/kubernetes/docker-test
-	@source scripts/lib.bash; use_sops; use_helm4; program=$$(scripts/released-program); \
+	@source scripts/lib.bash; use_sops; use_helm4; use_kubectl; program=$$(scripts/released-program); \
 	  KVS_RELEASED=$$program e2e/interop/with-s3 moto $(TEST) --no-fail-fast --tests -- --ignored --skip release_0_2 --skip release_0_3
 
 test-older: ## test with nodes, hubs and edges of releases 0.2 and 0.3

@@ -145,6 +145,14 @@ use_sops() {
   PATH=${program%/*}:$PATH
 }
 
+# Provides a `kubectl`, for its Kustomize.
+use_kubectl() {
+  local program
+  ! command -v kubectl >/dev/null || return 0
+  program=$(conda_tool kubectl kubernetes-client=1.34.3)
+  PATH=${program%/*}:$PATH
+}
+
 # Makes `helm` a Helm 4, since Helm 3 has other options and does not wait for custom resources. Installing it from
 # conda-forge takes seconds, and building it takes minutes.
 use_helm4() {

@@ -3,6 +3,7 @@
 mod alerts;
 mod argocd;
 mod fields;
+mod kustomize;
 mod manifest;
 mod schema;
 mod subcharts;
