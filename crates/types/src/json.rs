@@ -97,7 +97,10 @@ pub fn compact(text: &str) -> Cow<'_, str> {
     )
 }
 
-/// Puts each member and element on a line of its own, for people. Tokens keep their bytes.
+/// The levels that [`pretty`] indents. Without a limit, the spaces would grow with the square of the depth.
+const INDENTED_LEVELS: usize = 32;
+
+/// Puts each member and element of the first 32 levels on a line of its own, for people. Tokens keep their bytes.
 pub fn pretty(text: &str) -> String {
     let mut strings = Strings::default();
     let mut pretty = String::with_capacity(text.len() * 2);
@@ -110,17 +113,18 @@ pub fn pretty(text: &str) -> String {
     for character in compact(text).chars() {
         let is_structure = !strings.advance(u8::try_from(character).unwrap_or(b'x'));
         let closes = is_structure && matches!(character, '}' | ']');
+        let is_indented = depth <= INDENTED_LEVELS;
         depth = depth.saturating_sub(usize::from(closes));
         // An empty object or array stays on its line.
-        if opened != closes {
+        if is_indented && opened != closes {
             new_line(&mut pretty, depth);
         }
         pretty.push(character);
         opened = is_structure && matches!(character, '{' | '[');
         depth += usize::from(opened);
         match character {
-            ',' if is_structure => new_line(&mut pretty, depth),
-            ':' if is_structure => pretty.push(' '),
+            ',' if is_structure && is_indented => new_line(&mut pretty, depth),
+            ':' if is_structure && is_indented => pretty.push(' '),
             _ => {}
         }
     }
@@ -263,6 +267,14 @@ mod tests {
         ];
         assert_eq!(pretty(text), lines.join("\n"));
         assert_eq!(pretty(" 7 "), "7");
+    }
+
+    #[test]
+    fn deep_levels_of_a_pretty_text_share_one_line() {
+        let inner = r#"{"a":[1,"#.repeat(1_000) + "2" + &"]}".repeat(1_000);
+        let pretty = pretty(&("[".repeat(32) + &inner + &"]".repeat(32)));
+        assert_eq!(pretty.lines().count(), 65);
+        assert_eq!(pretty.lines().nth(32), Some(&*("  ".repeat(32) + &inner)));
     }
 
     proptest! {
