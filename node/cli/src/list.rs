@@ -9,7 +9,7 @@ use kvs_client::{Client, ClientError, ListItem, ListOptions, TreeOptions};
 use kvs_system::config::Environment;
 
 use crate::deploy::ShowSecrets;
-use crate::difference::preview;
+use crate::difference::{Reveal, has_secret, preview};
 use crate::output::Table;
 use crate::past::{self, Time};
 use crate::remote::Remote;
@@ -137,21 +137,23 @@ impl Tree {
             Some(depth) => folders_at(client, prefix, depth).await?.into(),
             None => VecDeque::new(),
         };
-        let mut printer = TreePrinter::default();
+        let (mut printer, reveal) = (TreePrinter::default(), self.secrets.reveal());
+        let mut hides = false;
         while let Some(item) = items.try_next().await? {
             while let Some(folder) = folders.pop_front_if(|folder| is_before(folder, &item.key)) {
                 printer.print(&folder, true, None)?;
             }
             let is_folder = folders.pop_front_if(|folder| *folder == item.key).is_some();
-            printer.print(
-                &item.key,
-                is_folder,
-                Some(&preview(&item.key, &item.value, self.secrets.reveal())),
-            )?;
+            printer.print(&item.key, is_folder, Some(&preview(&item.key, &item.value, reveal)))?;
+            hides = hides || reveal != Reveal::All && has_secret(&item.key, &item.value);
         }
         folders.iter().try_for_each(|folder| printer.print(folder, true, None))?;
         if printer.last.is_empty() && output::is_terminal() {
             output::notice(format_args!("there is no key at or below {}", format::prefix(prefix)));
+        }
+        // A script would take the mask for the value.
+        if hides && !output::is_terminal() {
+            output::notice("values that look like secrets are hidden; --show-secrets prints them");
         }
         Ok(())
     }

@@ -7,14 +7,38 @@ const PARTS = /passw(or)?d|passphrase|secret(?!ar)|credential|(api|private|acces
 const WORDS = /^(pass|pwd|pw|dsn|bearer|authorization|tokens|.*token)$/;
 /** Keys of these kinds are no secrets, unlike `stripe_key` or `tls.key`. */
 const OPEN_KEYS = /^(public|pub|primary|foreign|sort|partition|cache|routing)$/;
+/** A name that ends with one of these is a setting about a secret, as `token_ttl` is. */
+const PROPERTIES = new Set(
+  `ttl lifetime timeout expiry expiration expires validity interval ms seconds secs minutes hours days length len size
+  count limit rate budget cost rounds attempts retries enabled disabled required`.split(/\s+/),
+);
+/** A name that begins with one of these is a switch, as `allow_credentials` is. */
+const SWITCHES = /^(allow|enable|disable|require|use)$/;
+/** With one of these, `tokens` is an amount, as in `max_tokens`. */
+const AMOUNTS = /^(max(imum)?|min(imum)?|num|total|per|used|input|output|prompt|completion|context|budget)$/;
+
+const wordsOf = (name: string): string[] =>
+  name
+    .replace(/([a-z\d])([A-Z])/g, "$1 $2")
+    .toLowerCase()
+    .match(/[a-z]+/g) ?? [];
+
+/** Whether these words name a number or a switch, whatever secret they mention. */
+function isSetting(words: string[]): boolean {
+  if (words.length < 2 || words.includes("secrets")) return false;
+  const isAmount = words.includes("tokens") && words.some((word) => AMOUNTS.test(word));
+  return isAmount || PROPERTIES.has(words.at(-1) ?? "") || SWITCHES.test(words[0] ?? "");
+}
 
 /** Whether the name of a key's segment, a field or a variable suggests a secret. */
 function isSecretName(name: string): boolean {
-  const words =
-    name
-      .replace(/([a-z\d])([A-Z])/g, "$1 $2")
-      .toLowerCase()
-      .match(/[a-z]+/g) ?? [];
+  if (!mentionsSecret(wordsOf(name))) return false;
+  // The part of a line before a sign can have several names, of which only some are settings.
+  const names = name.split(/[^\w.-]+/).map(wordsOf);
+  return mentionsSecret(names.filter((words) => !isSetting(words)).flat());
+}
+
+function mentionsSecret(words: string[]): boolean {
   if (PARTS.test(words.join("")) || words.some((word) => WORDS.test(word))) return true;
   return words.length > 1 && words.at(-1) === "key" && !OPEN_KEYS.test(words.at(-2) ?? "");
 }

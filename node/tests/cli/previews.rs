@@ -187,3 +187,14 @@ fn a_file_gets_a_warning_only_if_it_has_a_secret_and_everyone_can_read_it() {
         }
     }
 }
+
+#[test]
+fn a_piped_tree_has_the_numbers_about_secrets_and_reports_what_it_hides() {
+    let node = OneNode::new();
+    let tree = || node.machine.kvs(["tree", "app", "--server", &node.url]).assert().success();
+    node.run(["put", "app/max_tokens", "512"]);
+    tree().stdout("app\n  max_tokens  512\n").stderr("");
+    node.run(["put", "app/password", "123456"]);
+    let hiding = tree().stdout("app\n  max_tokens  512\n  password  (hidden)\n");
+    assert!(stderr(&hiding).contains("--show-secrets"));
+}

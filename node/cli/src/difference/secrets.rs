@@ -4,6 +4,7 @@
 //! The console has the same rules in `secrets.ts`. Both are tested against `node/tests/secret-examples.json`.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use kvs_types::secret::SEGMENT;
 
 /// These count anywhere in a name, as in `PGPASSWORD`. Only a Kubernetes Secret has `stringData`.
 const PARTS: &str = "password passwd passphrase secret credential apikey privatekey accesskey \
@@ -12,6 +13,15 @@ const PARTS: &str = "password passwd passphrase secret credential apikey private
 const WORDS: &str = "pass pwd pw dsn bearer authorization tokens";
 /// Keys of these kinds are no secrets, unlike `stripe_key` or `tls.key`.
 const OPEN_KEYS: &str = "public pub primary foreign sort partition cache routing";
+/// A name that ends with one of these is a setting about a secret, as `token_ttl` is.
+const PROPERTIES: &str = "ttl lifetime timeout expiry expiration expires validity interval ms seconds secs minutes \
+                          hours days length len size count limit rate budget cost rounds attempts retries \
+                          enabled disabled required";
+/// A name that begins with one of these is a switch, as `allow_credentials` is.
+const SWITCHES: &str = "allow enable disable require use";
+/// With one of these, `tokens` is an amount, as in `max_tokens`.
+const AMOUNTS: &str =
+    "max maximum min minimum num total per used input output prompt completion context budget";
 
 /// Which values a difference shows. Paths, line numbers, sizes and content types are always shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,13 +107,31 @@ pub(super) fn is_secret_option(argument: &str) -> bool {
 
 /// Whether a key, field or variable is named like a secret, such as `db/password`, `apiKey` or `GITHUB_TOKEN`.
 pub fn looks_secret(name: &str) -> bool {
-    let is_in = |list: &str, word: &str| list.split(' ').any(|listed| listed == word);
-    name.split('/').map(words).any(|words| {
-        let letters = words.concat().replace("secretar", "");
-        PARTS.split(' ').any(|part| letters.contains(part))
-            || words.iter().any(|word| is_in(WORDS, word) || word.ends_with("token"))
-            || matches!(&words[..], [.., kind, last] if last == "key" && !is_in(OPEN_KEYS, kind))
+    name.split('/').filter(|segment| mentions_secret(&words(segment))).any(|segment| {
+        // The part of a line before a sign can have several names, of which only some are settings.
+        let names = segment.split(|c: char| !c.is_ascii_alphanumeric() && !"_.-".contains(c));
+        let others: Vec<_> = names.map(words).filter(|it| !is_setting(it)).flatten().collect();
+        mentions_secret(&others)
     })
+}
+
+fn mentions_secret(words: &[String]) -> bool {
+    let letters = words.concat().replace("secretar", "");
+    PARTS.split(' ').any(|part| letters.contains(part))
+        || words.iter().any(|word| is_in(WORDS, word) || word.ends_with("token"))
+        || matches!(words, [.., kind, last] if last == "key" && !is_in(OPEN_KEYS, kind))
+}
+
+/// Whether these words name a number or a switch, whatever secret they mention.
+fn is_setting(words: &[String]) -> bool {
+    let [first, .., last] = words else { return false };
+    let has = |list| words.iter().any(|word| is_in(list, word));
+    !has(SEGMENT)
+        && (is_in(PROPERTIES, last) || is_in(SWITCHES, first) || has("tokens") && has(AMOUNTS))
+}
+
+fn is_in(list: &str, word: &str) -> bool {
+    list.split(' ').any(|listed| listed == word)
 }
 
 /// Whether any rule can apply to a text, apart from base64 within a document. This is much faster than the rules, which
