@@ -119,6 +119,7 @@ test-system: ## run the tests that need root or a server: partitions, full disks
 	@scripts/setup system
 	@node/tests/power/selftest
 	@e2e/kubernetes/docker-test
+	@e2e/interop/readers/run --quick
 	@source scripts/lib.bash; use_sops; use_helm4; use_kubectl; program=$$(scripts/released-program); \
 	  KVS_RELEASED=$$program e2e/interop/with-s3 moto $(TEST) --no-fail-fast --tests -- --ignored --skip release_0_2 --skip release_0_3
 
@@ -160,9 +161,10 @@ demo: ## import, list, export and compare every record of Debian's iso-codes
 	@scripts/setup interop
 	@e2e/interop/iso-codes/run
 
-test-interop: demo ## test with Consul's clients, four proxies, a second S3 server, systemd and Schemathesis
+test-interop: demo ## test with Consul's clients, five readers of files, four proxies, a second S3 server, systemd and Schemathesis
 	@e2e/interop/consul/run
 	@e2e/interop/walkthrough examples/spring/README.md
+	@e2e/interop/readers/run
 	@e2e/interop/proxy
 	@scripts/clients proxies
 	@e2e/interop/with-s3 versitygw $(TEST) --tests backup_s3 -- --ignored

@@ -9,6 +9,7 @@ mod entries;
 mod files;
 mod instances;
 mod pods;
+mod reversals;
 mod tls;
 mod values;
 pub mod worker;
@@ -257,8 +258,7 @@ impl ConfigMapReconciler<'_> {
         let synced = if self.map.spec.source == ConfigSource::Files {
             Box::pin(self.applier.sync(self.ctx, self.map, source, &object, other_writer)).await?
         } else {
-            Box::pin(entries::sync(&self.ctx.guard, self.map, source, &object, other_writer))
-                .await?
+            Box::pin(entries::sync(self.ctx, self.map, source, &object, other_writer)).await?
         };
         if synced.copied.changed {
             self.ctx.metrics.count_step("ConfigMap");

@@ -2,6 +2,7 @@
 //! distinguishes text from JSON strings.
 
 mod error;
+pub(crate) mod forms;
 mod nulls;
 mod reader;
 mod retry;

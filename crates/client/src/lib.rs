@@ -65,6 +65,8 @@ pub use cluster_file::ClusterFile;
 #[expect(deprecated, reason = "it was released")]
 pub use content::Content;
 pub use document::DecodeError;
+#[doc(hidden)]
+pub use document::forms::DocumentForms;
 pub use error::ClientError;
 pub use selection::Selection;
 pub use types::*;

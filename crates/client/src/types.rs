@@ -23,6 +23,7 @@ mod past;
 mod problem;
 mod problem_code;
 mod released;
+mod reversal;
 #[cfg(feature = "openapi")]
 mod schema;
 mod site;
@@ -43,7 +44,7 @@ pub use self::{
     },
     audit::{AuditEntry, AuditHead, AuditPage, AuditPeer},
     backup::{BackupFailure, BackupProgress, BackupStarted},
-    batch::{BatchItem, BatchOutcome, BatchResponse, BatchResult, ParsedFile},
+    batch::{BatchItem, BatchOutcome, BatchResponse, BatchResult},
     change::{FullChange, PolledChanges},
     cluster::{
         BUILD_PROFILE_HEADER, CUT_OFF_HEADER, Convergence, Drained, ForgetRequest, KeptStore,
@@ -70,7 +71,7 @@ pub use self::{
     released::{
         Backup, BackupStatus, Backups, BatchRequest, ClusterStatus, Conflict, ConflictVersion,
         Delivery, Deployment, DeploymentDetails, DeploymentRequest, Duties, DutyOrder, DutyRequest,
-        Health, PeerStatus, Revision,
+        Health, ParsedFile, PeerStatus, Revision,
     },
     transfer::{TransferRequest, Transferred},
     validation::{SchemaItem, Validation, Violation},
@@ -81,14 +82,19 @@ pub use self::{
 ///
 /// [`Client::full`](crate::Client::full) requests them. The types with the same names outside of this module never change.
 pub mod full {
+    pub use super::account::GroupReference;
     pub use super::backup::{Backup, BackupStatus, Backups};
-    pub use super::batch::BatchRequest;
+    pub use super::batch::{BatchRequest, ImportProblem, ParsedFile};
     pub use super::cluster::{ClusterStatus, Health, PeerStatus};
     pub use super::conflict::{Conflict, ConflictVersion};
+    #[doc(hidden)]
+    pub use super::deployment::MAX_NAME_BYTES;
     pub use super::deployment::{
         Delivery, Deployment, DeploymentDetails, DeploymentLimits, DeploymentRequest, WithheldKey,
     };
-    pub use super::deployment_intent::{CheckResult, DeploymentIntent, DeploymentKind, LastStage};
+    pub use super::deployment_intent::{
+        CheckResult, DeploymentIntent, DeploymentKind, DeploymentWriter, LastStage,
+    };
     pub use super::instances::{
         ANY_EDGE, CONFIG_MAPS_USER, Instance, InstanceNeed, InstanceState, RefusalReason, RollCall,
         RollCallAnswer, RollCallNode, RollCallRequest, UserInstances,
@@ -97,6 +103,7 @@ pub mod full {
     pub use super::node_problem::NodeProblem;
     pub use super::operator::{Duties, DutyOrder, DutyRequest};
     pub use super::problem_code::{ProblemCode, Severity, Stops};
+    pub use super::reversal::{Reversal, ReversalReport, ReversalRequest};
     pub use super::site::{ForgetSiteRequest, LinkStatus, SiteDeparture, SiteStatus};
     pub use super::state::{
         Departure, HealthMode, Liveness, Membership, Phase, SiteConnection, StreamState,

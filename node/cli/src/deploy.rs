@@ -3,7 +3,7 @@
 //! 1. `source` turns a folder and its `manifest` into a `target`: `reader` reads the files, and `layers` combines them.
 //!    `state` reads what the node has.
 //! 2. `plan` finds the differences, and `refusals` the reasons against them, both without I/O. `review` adds `violations` of
-//!    schemas, and the reasons of the node, of `commits` and of the `access` to keys.
+//!    schemas, and the reasons of the node, of `commits`, of `holds` and of the `access` to keys.
 //! 3. `schedule` decides what each stage needs. `rollout` writes the `stage`, waits for its `delivery`, runs the `check`, and
 //!    undoes all stages if that fails. A check is a `script`, an `instance_check` with its `verdict`, or both.
 //!
@@ -17,8 +17,12 @@ mod check;
 mod checkout;
 mod commits;
 mod delivery;
+mod document;
 mod exit;
 mod git;
+mod groups;
+#[doc(hidden)]
+pub mod holds;
 mod instance_check;
 mod instance_report;
 mod interruption;
@@ -28,10 +32,13 @@ mod manifest;
 mod markdown;
 mod offline;
 mod older_nodes;
+mod outlook;
+mod overrides;
 mod plan;
 mod plan_file;
 mod plan_output;
 mod progress;
+mod quotas;
 mod reader;
 mod records;
 mod refusals;
@@ -68,6 +75,7 @@ pub(crate) use self::delivery::WaitOptions;
 use self::git::Git;
 use self::interruption::Interruption;
 pub(crate) use self::lookup::is_id;
+pub(crate) use self::outlook::note_overwriters;
 use self::plan_output::Form;
 pub use self::records::Deployments;
 use self::refusals::Allowed;
@@ -104,9 +112,13 @@ pub struct Plan {
     #[arg(required_unless_present = "manifest_schema")]
     folder: Option<PathBuf>,
 
-    /// Ask no node: check the files against the schemas of their manifest, and print the values of each stage
+    /// Ask no node: check the files against their schemas and the default limits of a node, and print the values of each stage
     #[arg(long, conflicts_with_all = ["exit_code", "out", "markdown"])]
     offline: bool,
+
+    /// With --offline, accept files that exceed the default limits of a node
+    #[arg(long, requires = "offline")]
+    skip_limits: bool,
 
     /// Print the plan as Markdown, for a pull request
     #[arg(long, conflicts_with = "json")]
@@ -135,7 +147,7 @@ pub struct Plan {
 /// Make a prefix equal to a folder, with all changes or none.
 ///
 /// Shows the differences and asks. Keys without a file are deleted. Files are read as by `kvs import`, but an invalid one
-/// stops everything. The file kvs-apply.yaml in the folder can name stages, schemas, modes and a retention period.
+/// stops everything. The file kvs-apply.yaml in the folder can name stages, schemas, modes, groups and a retention period.
 /// A stage with `instances` stays only if those applications accept its values and keep running.
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -193,7 +205,12 @@ impl Plan {
         if self.offline {
             let (target, _) =
                 common.read(folder, Purpose::Validation, self.skip_secrets, reporter)?;
-            return offline::run(&target, common.allowed, common.reveal.reveal(), reporter);
+            return offline::run(
+                &target,
+                (common.allowed, self.skip_limits),
+                common.reveal.reveal(),
+                reporter,
+            );
         }
         let result = Box::pin(self.compare(folder, environment, reporter)).await;
         if self.markdown {
@@ -240,7 +257,7 @@ impl Apply {
         let review =
             self.common.review(client, (&target, &origin), Some(message), reporter).await?;
         let writer = Writer { client, reporter, options: self.wait };
-        let run = Run { review, writer, check, records_commit: self.yes };
+        let run = Run { review, writer, check, records_commit: self.yes, ends_holds: true };
         Box::pin(run.apply(&mut Person { command: &self, client, check })).await
     }
 }
@@ -323,6 +340,7 @@ impl Common {
             allowed: self.allowed,
             message,
             shows_plan: true,
+            program: Some(writer::command_line()),
         })
     }
 

@@ -34,7 +34,7 @@ use crate::{CommandResult, Failure, exposure, output, terminal};
 /// text is shown instead of base64, and other bytes by their size.
 ///
 /// --as writes other formats. json, yaml, env and dir name keys relative to the exported one, so `kvs import` can read
-/// them into any other key; it reads .env files as Docker Compose does. Values that a format cannot hold are reported and
+/// them into any other key; it unquotes .env files as Docker Compose does. Values that a format cannot hold are reported and
 /// left out; the exit code is then 1.
 #[derive(Debug, Args)]
 #[command(after_help = "\

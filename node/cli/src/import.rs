@@ -13,7 +13,7 @@ mod reading;
 mod sender;
 mod sops;
 mod source;
-pub(crate) mod walk;
+mod walk;
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -48,8 +48,8 @@ pub struct Chmod {
 
 /// Set the owner and the group of a key.
 ///
-/// Both are names or uuids, of a user and of a group; - removes them. Looking up names requires `admin:users:read` or
-/// `admin:groups:read`; changing the owner requires `admin:resources:update`.
+/// Both are names or uuids, of a user and of a group; - removes them. Looking up a user's name requires
+/// `admin:users:read`. Changing the owner, or choosing a group that you are not in, requires `admin:resources:update`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -164,8 +164,8 @@ impl Chmod {
 
 impl Chown {
     pub async fn run(self, environment: &Environment) -> CommandResult {
-        let (owner, group) =
-            self.owner.resolve(&self.target.remote.client(environment).await?).await?;
+        let client = self.target.remote.client(environment).await?;
+        let (owner, group) = self.owner.resolve(&client, &self.target.key).await?;
         let patch = MetadataPatch { owner, group, ..MetadataPatch::default() };
         self.target.patch(environment, patch).await
     }
@@ -245,10 +245,14 @@ impl Ownership {
     }
 
     /// Looks up the ids of the owner and the group, for every way to split the text. Exactly one must exist.
-    async fn resolve(self, client: &Client) -> Result<(Field<Uuid>, Field<Uuid>), Failure> {
+    async fn resolve(
+        self,
+        client: &Client,
+        key: &str,
+    ) -> Result<(Field<Uuid>, Field<Uuid>), Failure> {
         let (mut found, mut errors) = (Vec::new(), Vec::new());
         for (owner, group) in self.splits() {
-            match look_up(client, owner, group).await {
+            match look_up(client, key, owner, group).await {
                 Ok(ids) => found.push(ids),
                 Err(error) => errors.push(error),
             }
@@ -287,6 +291,7 @@ fn field(text: &str) -> Field<&str> {
 
 async fn look_up(
     client: &Client,
+    key: &str,
     owner: Field<&str>,
     group: Field<&str>,
 ) -> Result<(Field<Uuid>, Field<Uuid>), ClientError> {
@@ -303,7 +308,7 @@ async fn look_up(
         Field::Clear => Field::Clear,
         Field::Set(name) => Field::Set(match name.parse() {
             Ok(id) => id,
-            Err(_not_uuid) => client.group(name).await?.id,
+            Err(_not_uuid) => client.group_id(name, key).await?,
         }),
     };
     Ok((owner, group))

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use clap::Args;
-use kvs_client::full::ProblemCode;
+use kvs_client::full::{Deployment, ProblemCode};
 use kvs_client::{
     Client, PageOptions, RollbackAction as Action, RollbackItem, RollbackOptions, RollbackPage,
     RollbackTarget,
@@ -35,21 +35,27 @@ const MISDATING: [ProblemCode; 2] = [ProblemCode::ClockJumped, ProblemCode::Time
 /// scopes, the exit code is 1 too.
 ///
 /// A rollback to a deployment is itself a deployment: it writes all differences or none, and has the exit codes of
-/// `kvs apply`.
+/// `kvs apply`. The next apply overwrites it, unless you add --hold.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   kvs rollback shop --to '10m ago'
   kvs rollback shop --to 2026-01-31T12:00:00Z --dry-run
   kvs rollback shop --to d-52e0 --wait     an id from kvs deployment list
+  kvs rollback shop --to 4fda46f --hold    a commit, and keep the later values out
   kvs rollback shop --from-backup NAME     a name from kvs backup list")]
 pub struct Rollback {
     /// Key to roll back with all keys below it, or / for all keys
     #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     prefix: String,
 
-    /// Time to return to, such as '10m ago' or 2026-01-31T12:00:00Z, or the id of a deployment
-    #[arg(long, alias = "at", value_name = "TIME|ID", required_unless_present = "from_backup")]
+    /// Time to return to, such as '10m ago' or 2026-01-31T12:00:00Z, or the id or commit of a deployment
+    #[arg(
+        long,
+        alias = "at",
+        value_name = "TIME|ID|COMMIT",
+        required_unless_present = "from_backup"
+    )]
     to: Option<Destination>,
 
     /// Take --to as a timestamp from `kvs history`, if a wrong clock has misdated writes
@@ -87,12 +93,10 @@ pub struct Rollback {
 
 #[derive(Clone, Debug)]
 enum Destination {
-    Time(Time),
+    /// With its text, since a short commit can have only digits.
+    Time(Time, String),
     /// Ids are free to look like a misspelt time, so this keeps the reason why it is none.
-    Deployment {
-        id: String,
-        time_error: &'static str,
-    },
+    Deployment { id: String, time_error: &'static str },
 }
 
 impl FromStr for Destination {
@@ -103,13 +107,17 @@ impl FromStr for Destination {
             Err(time_error) if deploy::is_id(text) => {
                 Ok(Self::Deployment { id: text.to_owned(), time_error })
             }
-            time => time.map(Self::Time),
+            time => time.map(|time| Self::Time(time, text.to_owned())),
         }
     }
 }
 
 #[derive(Debug, Args)]
 struct DeploymentOptions {
+    /// Refuse applies that bring the replaced values back, until the files no longer have them
+    #[arg(long)]
+    hold: bool,
+
     /// Reason, for the list of deployments
     #[arg(long, short)]
     message: Option<String>,
@@ -135,10 +143,19 @@ struct MetadataOptions {
 impl Rollback {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.acks.apply(self.remote.fixed_client(environment).await?);
-        if let Some(Destination::Deployment { id, time_error }) = &self.to {
-            return self.restore_deployment(&client, id, time_error).await;
+        let DeploymentOptions { hold, message, reveal, wait } = &self.deployment;
+        let reporter = &Reporter::of_command(&self.remote);
+        let writer = Writer { client: &client, reporter, options: *wait };
+        if let Some(deployment) = self.find_deployment(writer).await? {
+            return self.restore_deployment(writer, &deployment).await;
         }
-        let DeploymentOptions { message, reveal, wait } = &self.deployment;
+        if *hold {
+            return Err(Failure::usage(format!(
+                "--hold needs the id or commit of a deployment as --to; choose one from: kvs deployment list {}{}",
+                shell_word(&self.prefix),
+                self.remote.to_options()
+            )));
+        }
         if message.is_some() || reveal.is_given() || wait.wait.is_some() {
             return Err(Failure::usage(
                 "--message, --no-values, --show-secrets and --wait need the id of a deployment",
@@ -158,6 +175,9 @@ impl Rollback {
         }
         let [change, restore, delete] = preview.writes();
         self.print(&format!("{change} to change, {restore} to restore, {delete} to delete"))?;
+        if change + restore + delete > 0 {
+            deploy::note_overwriters(&client, self.path(), &self.remote.to_options()).await;
+        }
         if self.dry_run {
             return preview.check(&client, self.path()).await;
         }
@@ -201,23 +221,33 @@ impl Rollback {
         done.check(&client, self.path()).await
     }
 
+    /// `None` for a time or a backup.
+    async fn find_deployment(&self, writer: Writer<'_>) -> Result<Option<Deployment>, Failure> {
+        let prefix = self.path();
+        match &self.to {
+            None => Ok(None),
+            Some(Destination::Time(_, text)) => Ok(writer.search_commit(prefix, text).await?),
+            Some(Destination::Deployment { id, .. }) if id.starts_with("d-") => {
+                Ok(Some(writer.find(prefix, Some(id)).await?))
+            }
+            Some(Destination::Deployment { id, time_error }) => {
+                let found = match writer.search(prefix, id).await.ok().flatten() {
+                    None => writer.search_commit(prefix, id).await?,
+                    found => found,
+                };
+                found.map(Some).ok_or_else(|| {
+                    Failure::usage(format!("found no deployment with the id or commit {id}, and it is no time; {time_error}"))
+                })
+            }
+        }
+    }
+
     async fn restore_deployment(
         &self,
-        client: &Client,
-        id: &str,
-        time_error: &str,
+        writer: Writer<'_>,
+        deployment: &Deployment,
     ) -> CommandResult {
-        let DeploymentOptions { message, reveal, wait } = &self.deployment;
-        let reporter = &Reporter::of_command(&self.remote);
-        let writer = Writer { client, reporter, options: *wait };
-        let deployment = if id.starts_with("d-") {
-            writer.find(self.path(), Some(id)).await?
-        } else {
-            let found = writer.search(self.path(), id).await.ok().flatten();
-            found.ok_or_else(|| {
-                Failure::usage(format!("found no deployment {id}, and it is no time; {time_error}"))
-            })?
-        };
+        let DeploymentOptions { hold, message, reveal, .. } = &self.deployment;
         if self.by_timestamp
             || self.with.metadata
             || self.until.is_some()
@@ -228,8 +258,8 @@ impl Rollback {
             ));
         }
         let (reveal, message) = (reveal.reveal(), message.as_deref());
-        Revert { writer, reveal, message, dry_run: self.dry_run, yes: self.yes }
-            .restore(&deployment)
+        Revert { writer, reveal, message, dry_run: self.dry_run, yes: self.yes, hold: *hold }
+            .restore(deployment)
             .await
     }
 
@@ -251,7 +281,7 @@ impl Rollback {
 
     /// With the option that selects it for good.
     fn target(&self) -> (RollbackTarget, String) {
-        if let Some(Destination::Time(Time(time))) = self.to {
+        if let Some(Destination::Time(Time(time), _)) = self.to {
             return (RollbackTarget::Time(time), format!("--to {}", format::utc(time)));
         }
         let name = self.from_backup.as_deref().unwrap_or_default();

@@ -25,11 +25,13 @@
 //! 11. [`access`]: authorization for keys.
 //! 12. [`audit`]: the tamper-evident log.
 //! 13. [`rate_limit`], [`json`], [`consul`]: a rate limiter, operations on JSON texts, and the KV API of
-//!     Consul.
+//!     Consul. `bad_values`: how a hold recognizes the values that were rolled back.
 
 pub mod access;
 pub mod account;
 pub mod audit;
+#[doc(hidden)]
+pub mod bad_values;
 pub mod codec;
 pub mod conflict;
 pub mod consul;

@@ -35,6 +35,8 @@ pub struct Place {
     /// Counted from 1. It is 0 if it is unknown, and so is the column.
     pub line: u64,
     pub column: usize,
+    /// Further lines with the same cause, in their order.
+    pub more_lines: Vec<u64>,
     pub key: Option<String>,
 }
 
@@ -52,6 +54,15 @@ impl Diagnostic {
     #[must_use]
     pub fn at_line(mut self, line: u64) -> Self {
         self.place.line = line;
+        self
+    }
+
+    /// The lines must be in their order.
+    #[must_use]
+    pub fn at_lines(mut self, lines: impl IntoIterator<Item = u64>) -> Self {
+        let mut lines = lines.into_iter();
+        self.place.line = lines.next().unwrap_or_default();
+        self.place.more_lines = lines.collect();
         self
     }
 
@@ -93,12 +104,28 @@ impl Place {
     pub fn parts(&self) -> [Option<String>; 3] {
         let line = match (self.line, self.column) {
             (0, _) => None,
+            _ if !self.more_lines.is_empty() => Some(format!("lines {}", self.lines())),
             (line, 0) => Some(format!("line {line}")),
             (line, column) => Some(format!("line {line}, column {column}")),
         };
         let named =
             |kind, name: &Option<String>| Some(format!("{kind} {}", escaped(name.as_ref()?)));
         [named("file", &self.file), line, named("key", &self.key)]
+    }
+
+    /// Such as `1, 3 to 5 and 7`.
+    fn lines(&self) -> String {
+        let lines = [&[self.line], &self.more_lines[..]].concat();
+        let runs = lines.chunk_by(|line, next| line + 1 == *next).flat_map(|run| match run {
+            [first, _, .., last] => vec![format!("{first} to {last}")],
+            short => short.iter().map(u64::to_string).collect(),
+        });
+        match &runs.collect::<Vec<_>>()[..] {
+            [others @ .., last] if !others.is_empty() => {
+                format!("{} and {last}", others.join(", "))
+            }
+            only => only.concat(),
+        }
     }
 }
 

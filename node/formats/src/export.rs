@@ -33,11 +33,22 @@ pub const VERBATIM_LIST: &str = ".kvs-verbatim";
 /// How many times its own size the aliases of a value may add while it is checked. Any reader can ask a node for an export.
 const MAX_GROWTH: usize = 16;
 
-/// Whether an import might refuse or change the file of a key, unless the key is in [`VERBATIM_LIST`].
+/// Whether an import might refuse, change or skip the file of a key, unless the key is in [`VERBATIM_LIST`].
 pub fn needs_verbatim(name: &str, bytes: &[u8]) -> bool {
     let content =
         Content::of_file_within(name, bytes, Some(bytes.len().saturating_mul(MAX_GROWTH)));
-    !content.is_ok_and(|content| content.as_bytes() == bytes)
+    let is_hidden = name.split('/').any(|segment| segment.starts_with('.'));
+    is_hidden || is_leftover(name) || !content.is_ok_and(|content| content.as_bytes() == bytes)
+}
+
+/// Whether editors, merge tools or file managers create files with the name that ends this path.
+#[doc(hidden)]
+pub fn is_leftover(path: &str) -> bool {
+    let name = path.rsplit('/').next().unwrap_or(path).to_ascii_lowercase();
+    ["~", ".bak", ".orig", ".rej", ".swp", ":zone.identifier"].iter().any(|end| name.ends_with(end))
+        || name.starts_with('#') && name.ends_with('#')
+        || name.starts_with("~$")
+        || ["thumbs.db", "desktop.ini"].contains(&name.as_str())
 }
 
 /// Formats in which all keys are one text.

@@ -17,7 +17,10 @@ pub use self::formats::{
     members, old_boolean, quoted, sops,
 };
 #[doc(hidden)]
-pub use self::formats::{Item, checkout_fault, first_repeated_name};
+pub use self::formats::{
+    Item, Part, References, Selection, checkout_fault, differences, expand_references,
+    first_repeated_name, select, without_comments,
+};
 pub use self::keys::{Keys, Rename};
 pub use self::record::{Effect, Expiry, Record, on_one_line};
 pub use self::released::{

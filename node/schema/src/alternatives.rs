@@ -50,6 +50,14 @@ impl Discriminators {
         Some(Violation { place, reason, member })
     }
 
+    /// The errors that the author of the value has to correct: those of the nearest alternative, or else the error itself.
+    pub(crate) fn causes<'a>(
+        &self,
+        error: &'a ValidationError<'_>,
+    ) -> Vec<&'a ValidationError<'a>> {
+        self.nearest(error).map_or_else(|| vec![error], |(_, errors)| errors)
+    }
+
     /// The index of the nearest alternative, and its errors. Alternatives within it are replaced by their nearest.
     fn nearest<'a>(&self, error: &'a ValidationError<'_>) -> Option<(usize, Vec<&'a Error>)> {
         let causes = |inner: &'a Error| {

@@ -9,6 +9,7 @@ mod budget;
 mod bundle;
 mod document;
 mod key_pattern;
+mod keys;
 mod metered;
 mod regex_size;
 #[cfg(test)]
@@ -29,6 +30,8 @@ use self::budget::{Effort, Exceeded};
 pub use self::bundle::{BundleError, bundle, bundle_text, bundle_with_files};
 use self::document::{parse_as, parse_json};
 pub use self::key_pattern::KeyPattern;
+#[doc(hidden)]
+pub use self::keys::Keys;
 use self::metered::{Metered, MeteredJson};
 
 /// The most bytes of a schema.

@@ -3,10 +3,16 @@
 mod checks;
 mod commits;
 mod delivery;
+mod documents;
+mod groups;
+mod hidden;
+mod holds;
 mod instances;
 mod intents;
 mod layers;
+mod limits;
 mod modes;
+mod overrides;
 mod plans;
 mod races;
 mod readers;

@@ -124,8 +124,11 @@ fn a_dry_run_shows_the_fields_that_change() {
 #[test]
 fn a_broken_file_in_a_folder_does_not_replace_a_value() {
     let node = OneNode::new();
-    let files =
-        [("a.json", "[1]", "[1,\n]"), ("b.yaml", "a: 1", "a: 1\n]"), ("c.toml", "a = 1", "\na =")];
+    let files = [
+        ("a.json", "[1]", "[1,\n2,]"),
+        ("b.yaml", "a: 1", "a: 1\n]"),
+        ("c.toml", "a = 1", "\na ="),
+    ];
     for (name, good, _) in files {
         node.machine.file(&format!("config/{name}"), good);
     }

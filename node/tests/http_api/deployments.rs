@@ -256,3 +256,53 @@ async fn the_list_keeps_100_deployments_and_all_of_30_days() {
     deploy(&node, "late", json!({ "a": 0 })).await;
     assert_eq!(count().await, 101);
 }
+
+/// Programs of earlier releases know nothing of holds, and name no `kind` or only that of an apply.
+#[tokio::test]
+async fn the_node_enforces_a_hold_until_a_whole_apply_lacks_its_values() {
+    let node = TestNode::start();
+    deploy(&node, "d-1", json!({ "cart": { "limit": 20 }, "tax": 19 })).await;
+    deploy(&node, "d-2", json!({ "cart": { "limit": 0 }, "tax": null, "new": "hunter2" })).await;
+    next(&node, "", json!({ "id": "d-3", "hold": true })).await.expect(422);
+    let hold = next(&node, "", json!({ "id": "h", "restore": "d-1", "hold": true })).await;
+    assert_eq!(hold.expect(201).json()["held"], true);
+    // The hold needs no history.
+    node.call("DELETE /kv/shop/new/_history", &[], "").await.expect(200);
+    deploy(&node, "partial", json!({ "other": 1 })).await;
+    for kind in ["announcement", "barrier"] {
+        next(&node, "", json!({ "id": kind, "kind": kind })).await.expect(201);
+    }
+    for bad in [
+        json!({ "cart": { "limit": 0, "b": 1 } }),
+        json!({ "tax": null }),
+        json!({ "new": "hunter2" }),
+    ] {
+        let request = json!({ "id": "d-3", "kind": "apply", "items": items(&bad) });
+        let preview = next(&node, "?dry_run", request.clone()).await.expect(200).json();
+        assert_eq!(preview["refusals"][0]["problem"]["type"], "urn:kvs:problem:held");
+        let refused = next(&node, "", request).await;
+        assert_eq!(
+            (refused.status.as_u16(), refused.json()),
+            (409, preview["refusals"][0]["problem"].clone())
+        );
+        assert!(!refused.text().contains("hunter2"));
+    }
+    next(&node, "", json!({ "id": "d-3", "kind": "apply" })).await.expect(201);
+    deploy(&node, "d-4", json!({ "tax": null })).await;
+}
+
+#[tokio::test]
+async fn a_prefix_remembers_its_holds_and_only_its_latest_other_rollbacks() {
+    let node = TestNode::start();
+    for at in 0..13 {
+        let id = format!("d-{at}");
+        deploy(&node, &id, json!({ "cart": at })).await;
+        let undo = json!({ "id": format!("u-{at}"), "undo": id, "hold": at == 0 });
+        next(&node, "", undo).await.expect(201);
+    }
+    let found = node.get("/kv/shop/_delivery?verify").await.json();
+    let ids: Vec<_> =
+        found["reversals"].as_array().unwrap().iter().map(|it| it["id"].clone()).collect();
+    let expected: Vec<_> = (3..13).rev().chain([0]).map(|at| json!(format!("u-{at}"))).collect();
+    assert_eq!(ids, expected);
+}

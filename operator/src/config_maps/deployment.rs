@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use kube::ResourceExt as _;
-use kvs_client::full::Delivery;
+use kvs_client::full::{Delivery, DeploymentWriter};
 use kvs_client::{Client, ClientError, ErrorCode};
 use kvs_operator_core::config_map::{self, SiteDeployment};
 use kvs_operator_core::crd::{DeploymentStatus, KvsConfigMap, Site};
@@ -12,13 +12,20 @@ use kvs_operator_core::ready::ReadyCondition;
 
 /// The nodes and edges that a status names.
 const NAMED: usize = 10;
-/// The part of a message that marks the deployments of an operator. Their author does not, since authentication can be off.
-const BY_OPERATOR: &str = ", by KvsConfigMap ";
 
 /// Tells a reader of `kvs deployment list` where to make changes.
 pub(super) fn message(map: &KvsConfigMap) -> String {
     let (kind, name) = (map.spec.kind.name(), config_map::object_name(map));
-    format!("{kind} {name}{BY_OPERATOR}{}/{}", map.namespace().unwrap_or_default(), map.name_any())
+    format!("{kind} {name}{}{}", DeploymentWriter::BY_CONFIG_MAP, full_name(map))
+}
+
+/// Tells programs the same.
+pub(super) fn writer(map: &KvsConfigMap) -> DeploymentWriter {
+    DeploymentWriter { kind: DeploymentWriter::CONFIG_MAP.to_owned(), name: Some(full_name(map)) }
+}
+
+fn full_name(map: &KvsConfigMap) -> String {
+    format!("{}/{}", map.namespace().unwrap_or_default(), map.name_any())
 }
 
 /// `None` from a node before release 0.3, which takes the route for an invalid key.
@@ -42,7 +49,7 @@ pub(super) fn other_owner(
     map: &KvsConfigMap,
     delivery: &Delivery,
 ) -> Option<ReadyCondition> {
-    let current = delivery.deployment.as_ref().filter(|it| it.message.contains(BY_OPERATOR))?;
+    let current = delivery.deployment.as_ref().filter(|it| it.config_map().is_some())?;
     let site = delivery.nodes.iter().find(|node| node.id == current.node)?.site.as_deref()?;
     let age = Duration::from_millis(delivery.now.saturating_sub(current.timestamp));
     config_map::other_owner(own?, map, SiteDeployment { id: &current.id, site, age })

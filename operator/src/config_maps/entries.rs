@@ -3,13 +3,15 @@
 use kvs_cli::deploy::new_id;
 use kvs_client::full::{Delivery, DeploymentKind, DeploymentRequest};
 use kvs_client::{BatchItem, BatchOutcome, Client, ClientError, ErrorCode};
-use kvs_operator_core::config_map::{self, Copied, Deployed, KeyChanges};
+use kvs_formats::import::sops;
+use kvs_operator_core::config_map::{self, Copied, Deployed, KeyChanges, Values};
 use kvs_operator_core::crd::KvsConfigMap;
 use kvs_operator_core::ready::ReadyCondition;
 use serde_json::Value;
 
 use super::connections::Source;
-use super::{SyncError, Synced, deployment, unavailable, values};
+use super::{SyncError, Synced, deployment, reversals, unavailable, values};
+use crate::context::Context;
 use crate::lease_guard::LeaseGuard;
 
 /// Refusals of a deployment that need not apply to its single writes. Too many items count as wrong content.
@@ -23,7 +25,7 @@ const OBSTACLES: [ErrorCode; 4] = [
 const CHECKED: usize = 100;
 
 pub(super) async fn sync(
-    guard: &LeaseGuard,
+    ctx: &Context,
     map: &KvsConfigMap,
     source: &Source,
     object: &Value,
@@ -35,17 +37,48 @@ pub(super) async fn sync(
     let mut delivery = deployment::delivery(&client, prefix).await?;
     let other_writer = other_writer
         .or_else(|| deployment::other_owner(source.site.as_ref(), map, delivery.as_ref()?));
+    let is_writer = other_writer.is_none();
     let keys = source.copies.read(&client, map).await?;
     let data = config_map::data_of(map.spec.kind, object);
-    let items = items(config_map::key_changes_beside(other_writer, map, &data, &keys.values)?)?;
+    let changes = config_map::key_changes_beside(other_writer, map, &data, &keys.values)?;
+    refuse_ciphertext(&map.spec.prefix, &changes, &keys.values)?;
+    let items = items(changes)?;
     let (copied, mut not_atomic) = (Copied { keys: data.len(), changed: !items.is_empty() }, None);
-    if copied.changed {
-        not_atomic = Writer { client: &client, guard, map }.write(items, delivery).await?;
+    let ends_holds = reversals::check(&client, map, delivery.as_ref(), &items).await?;
+    if copied.changed || ends_holds && is_writer && config_map::owns_keys(map) {
+        let before = delivery;
+        not_atomic = Writer { client: &client, guard: &ctx.guard, map }
+            .write(items, before.as_ref())
+            .await?;
         delivery = deployment::delivery(&client, prefix).await?;
+        if let Some((before, after)) = before.as_ref().zip(delivery.as_ref()) {
+            reversals::record_reverted(ctx, map, &client, [before, after]).await;
+        }
     }
     let deployed =
         Deployed { deployment: delivery.as_ref().and_then(deployment::status), not_atomic };
     Ok(Synced { ready: copied.ready(map), copied, deployed })
+}
+
+/// Flux and Argo CD pass on a file of SOPS as it is if they have no key. A whole file may be meant for a program that decrypts
+/// it, but not in place of plain text.
+fn refuse_ciphertext(
+    prefix: &str,
+    changes: &KeyChanges,
+    present: &Values,
+) -> Result<(), ReadyCondition> {
+    let is_encrypted = |bytes: &[u8]| str::from_utf8(bytes).is_ok_and(sops::is_ciphertext);
+    let is_mistake = |key: &str, value: &[u8]| {
+        let before = key.strip_prefix(prefix).and_then(|name| present.get(name.get(1..)?));
+        value.starts_with(sops::ENCRYPTED.as_bytes())
+            || is_encrypted(value) && before.is_some_and(|before| !is_encrypted(before))
+    };
+    let Some((key, _)) = changes.put.iter().find(|(key, value)| is_mistake(key, value)) else {
+        return Ok(());
+    };
+    let cause =
+        format!("the entry for {key} is encrypted with SOPS; let Flux or Argo CD decrypt it");
+    Err(ReadyCondition::not_ready("Refused", cause))
 }
 
 /// New values come first, so that a renamed key never lacks its value between single writes.
@@ -66,9 +99,9 @@ impl Writer<'_> {
     async fn write(
         &self,
         items: Vec<BatchItem>,
-        delivery: Option<Delivery>,
+        delivery: Option<&Delivery>,
     ) -> Result<Option<String>, SyncError> {
-        let Some(Delivery { current, accepts, .. }) = delivery else {
+        let Some(delivery @ Delivery { current, accepts, .. }) = delivery else {
             return self
                 .write_singly(items, "nodes before release 0.3 have no deployments".to_owned())
                 .await;
@@ -77,7 +110,8 @@ impl Writer<'_> {
             (deployment::message(self.map), accepts.map(|_| DeploymentKind::Apply));
         let request = DeploymentRequest {
             id: new_id('d'),
-            previous: current,
+            previous: current.clone(),
+            writer: delivery.records_writers().then(|| deployment::writer(self.map)),
             message,
             kind,
             items,
@@ -167,6 +201,24 @@ mod tests {
             .set_body_raw(body.to_string(), "application/problem+json")
     }
 
+    #[test]
+    fn ciphertext_is_refused_unless_a_program_could_mean_to_decrypt_it() {
+        let (value, file) =
+            ("ENC[AES256_GCM,data:Yg==]", "A=1\nsops_mac=ENC[AES256_GCM,data:Yg==]");
+        for (before, after, is_refused) in [
+            (None, value, true),
+            (Some("A=1"), file, true),
+            (None, file, false),
+            (Some(file), file, false),
+            (Some(value), "plum7", false),
+        ] {
+            let present = before.map(|text| ("b".to_owned(), text.into())).into_iter().collect();
+            let put = [("a/b".to_owned(), after.into())].into();
+            let changes = KeyChanges { put, delete: Vec::new() };
+            assert_eq!(refuse_ciphertext("a", &changes, &present).is_err(), is_refused, "{after}");
+        }
+    }
+
     #[tokio::test]
     async fn keys_are_written_singly_only_if_they_cannot_be_a_deployment() {
         let map = KvsConfigMap::new(
@@ -207,7 +259,8 @@ mod tests {
             .unwrap();
             let delivery = deployment::delivery(client, "a").await.unwrap();
             guard.renew(Instant::now());
-            let result = Writer { client, guard: &guard, map: &map }.write(items, delivery).await;
+            let result =
+                Writer { client, guard: &guard, map: &map }.write(items, delivery.as_ref()).await;
             assert_eq!(
                 result.ok().map(|reason| reason.is_some()),
                 is_single.then_some(true),

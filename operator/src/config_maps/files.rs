@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use kube::ResourceExt as _;
 use kube::runtime::events::EventType;
-use kvs_cli::deploy::unattended::{Outcome, Permitted, Request};
+use kvs_cli::deploy::unattended::{Outcome, Permitted, Provider, Report, Request};
 use kvs_client::Client;
 use kvs_operator_core::config_map::{self, Copied, Deployed};
-use kvs_operator_core::crd::KvsConfigMap;
+use kvs_operator_core::crd::{KvsConfigMap, ObjectKind};
 use kvs_operator_core::ready::ReadyCondition;
 use kvs_system::task::spawn_blocking;
 use serde_json::{Value, json};
@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use super::access::Access;
 use super::connections::Source;
 use super::worker::{self, Job};
-use super::{RETRYING, SyncError, Synced, deployment, pods};
+use super::{RETRYING, SyncError, Synced, deployment, pods, reversals};
 use crate::context::Context;
 
 /// For how long an outcome is used again. Changes of schemas, modes and quotas are noticed only after this time.
@@ -30,7 +30,7 @@ const MAX_MESSAGE: usize = 1_000;
 pub(super) struct Applier {
     workers: Arc<Semaphore>,
     /// Objects are polled every few seconds, which is not worth a process. The key has all that an outcome follows from.
-    outcomes: Mutex<HashMap<String, (Instant, Outcome)>>,
+    outcomes: Mutex<HashMap<String, (Instant, Report)>>,
 }
 
 impl Applier {
@@ -63,24 +63,27 @@ impl Applier {
             request,
             version,
             delivery.current,
-            delivery.drifted
+            delivery.drifted,
+            Vec::from_iter(delivery.holds().map(|hold| &hold.id))
         ])
         .to_string();
-        let known = self.outcomes().get(&basis).map(|(_, outcome)| outcome.clone());
-        let outcome = if let Some(known) = known {
+        let known = self.outcomes().get(&basis).map(|(_, report)| report.clone());
+        let Report { outcome, holds } = if let Some(known) = known {
             known
         } else {
-            let (outcome, node) = Box::pin(self.run(ctx, (map, object), source, request)).await?;
-            match &outcome {
+            let (report, node) = Box::pin(self.run(ctx, (map, object), source, request)).await?;
+            match &report.outcome {
                 Outcome::Equal { deployment, changed, .. }
                     if *changed || *deployment != delivery.current =>
                 {
-                    delivery = node.full().delivery(prefix, deployment.as_deref(), false).await?;
+                    let after = node.full().delivery(prefix, deployment.as_deref(), false).await?;
+                    reversals::record_reverted(ctx, map, &node, [&delivery, &after]).await;
+                    delivery = after;
                 }
                 Outcome::Failed(_) => {}
-                _ => drop(self.outcomes().insert(basis, (Instant::now(), outcome.clone()))),
+                _ => drop(self.outcomes().insert(basis, (Instant::now(), report.clone()))),
             }
-            outcome
+            report
         };
         let refusal = match outcome {
             Outcome::Equal { keys, changed, notices, .. } => {
@@ -107,7 +110,8 @@ impl Applier {
             Outcome::NotPermitted(keys) => {
                 other_writer.unwrap_or_else(|| config_map::keys_taken(map, &Vec::from_iter(&keys)))
             }
-            Outcome::Refused(text) => ReadyCondition::not_ready("Refused", message(&text)),
+            Outcome::Refused(text) => reversals::held(map, &holds)
+                .unwrap_or_else(|| ReadyCondition::not_ready("Refused", message(&text))),
             Outcome::Failed(text) => ReadyCondition::not_ready(RETRYING, message(&text)),
         };
         Err(refusal.into())
@@ -120,25 +124,31 @@ impl Applier {
         (map, object): (&KvsConfigMap, &Value),
         source: &Source,
         request: Request,
-    ) -> Result<(Outcome, Client), SyncError> {
+    ) -> Result<(Report, Client), SyncError> {
         let files = config_map::files(map, &config_map::data_of(map.spec.kind, object))?;
         let cluster =
             pods::cluster(ctx, &map.namespace().unwrap_or_default(), &map.spec.cluster).await?;
         let access =
             Access::of(ctx, &cluster, &pods::best_node(&cluster)?, source.token.clone()).await?;
         let client = access.client()?.with_session_of(&source.client()).with_optional_session();
-        let job = Job { access, session: client.session(), request };
+        let is_secret = map.spec.kind == ObjectKind::Secret;
+        let provider = Provider { writer: Some(deployment::writer(map)), is_secret };
+        let job = Job { access, session: client.session(), request, provider };
         let turn = Arc::clone(&self.workers).acquire_owned().await;
         ctx.guard.check()?;
         let running = spawn_blocking(move || {
             let _turn = turn;
-            job.run(&files)
-                .unwrap_or_else(|error| Outcome::Failed(format!("cannot apply the files: {error}")))
+            job.run(&files).unwrap_or_else(|error| {
+                Outcome::Failed(format!("cannot apply the files: {error}")).into()
+            })
         });
-        Ok((running.await.unwrap_or_else(|error| Outcome::Failed(error.to_string())), client))
+        Ok((
+            running.await.unwrap_or_else(|error| Outcome::Failed(error.to_string()).into()),
+            client,
+        ))
     }
 
-    fn outcomes(&self) -> MutexGuard<'_, HashMap<String, (Instant, Outcome)>> {
+    fn outcomes(&self) -> MutexGuard<'_, HashMap<String, (Instant, Report)>> {
         let mut outcomes = self.outcomes.lock().unwrap_or_else(PoisonError::into_inner);
         outcomes.retain(|_, (at, _)| at.elapsed() < REMEMBERED);
         outcomes

@@ -8,9 +8,10 @@ use serde::de::DeserializeOwned;
 use uuid::Uuid;
 
 use super::{Client, add_parameter, with_json};
+use crate::full::GroupReference;
 use crate::{
-    ClientError, CreatedToken, Explanation, Group, GroupMember, GroupPatch, NewAccount, NewToken,
-    Page, RotateKeys, RotatedKeys, Token, TokenKey, User, UserPatch, WhoAmI,
+    ClientError, CreatedToken, ErrorCode, Explanation, Group, GroupMember, GroupPatch, NewAccount,
+    NewToken, Page, RotateKeys, RotatedKeys, Token, TokenKey, User, UserPatch, WhoAmI,
 };
 
 /// The most items of a page.
@@ -87,6 +88,22 @@ impl Client {
     /// Reads a group.
     pub async fn group(&self, name: &str) -> Result<Group, ClientError> {
         self.get_json(self.account_url("groups", &[name])).await
+    }
+
+    /// Looks up the id of a group, in order to give a key to it.
+    ///
+    /// # Errors
+    /// [`ClientError::Problem`] unless the caller is in the group, or has `admin:resources:update` for the key or
+    /// `admin:groups:read`. Nodes before 0.5 require the last of these.
+    pub async fn group_id(&self, name: &str, key: &str) -> Result<Uuid, ClientError> {
+        let mut url = self.account_url("groups", &[name, "id"]);
+        add_parameter(&mut url, "key", Some(key));
+        match self.get_json(url).await {
+            Err(error) if error.code() == Some(ErrorCode::NoRoute) => {
+                Ok(self.group(name).await?.id)
+            }
+            found => found.map(|GroupReference { id }| id),
+        }
     }
 
     /// Changes a group.

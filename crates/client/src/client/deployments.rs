@@ -172,4 +172,26 @@ impl FullClient<'_> {
     ) -> Result<full::Delivery, ClientError> {
         self.0.get_delivery(prefix, id, verify).await
     }
+
+    /// Finds out which rollbacks and undos a planned deployment would reverse. This writes nothing, and needs only the
+    /// permission to read.
+    pub async fn check_reversals(
+        self,
+        prefix: &str,
+        request: &full::ReversalRequest,
+    ) -> Result<full::ReversalReport, ClientError> {
+        let url = self.0.below_url(prefix, "_reversals")?;
+        self.0.call(with_json(self.0.request(Method::POST, url), request)?).await
+    }
+
+    /// Ends the hold of the rollback or undo with this id, or else all holds of the prefix. Returns those that it has ended.
+    pub async fn lift_holds(
+        self,
+        prefix: &str,
+        id: Option<&str>,
+    ) -> Result<Vec<full::Reversal>, ClientError> {
+        let url = self.0.deployment_url(prefix, "_holds", id)?;
+        let lifted: Page<_> = self.0.call(self.0.request(Method::DELETE, url)).await?;
+        Ok(lifted.items)
+    }
 }

@@ -192,6 +192,14 @@ pub struct WhoAmI {
     pub expires: Option<u64>,
 }
 
+/// What the metadata of a key needs of a group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct GroupReference {
+    /// The id of the group.
+    pub id: Uuid,
+}
+
 /// Whether a user may do something with a key, and why.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]

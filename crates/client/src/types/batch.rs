@@ -33,8 +33,28 @@ pub struct ParsedFile {
     pub items: Vec<BatchItem>,
     /// Entries that cannot be written, with the reason; at most 100.
     pub invalid: Vec<String>,
+    /// The same entries, for a program that offers their remedies itself. Nodes before 0.5 omit this.
+    #[serde(default)]
+    pub problems: Vec<ImportProblem>,
+    /// Where other programs read the file differently. Nodes before 0.5 omit this.
+    #[serde(default)]
+    pub notices: Vec<String>,
     /// The numbers of entries that have no meaning here, by kind.
     pub left_out: BTreeMap<String, u64>,
+}
+
+/// Why an entry of a file cannot be written.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct ImportProblem {
+    /// It omits the advice for which one of the other fields stands.
+    pub reason: String,
+    /// A rule for the parameter `rename` that gives the entry a valid key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rename: Option<String>,
+    /// Whether it needs the parameter `decimal`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub decimal: bool,
 }
 
 /// An operation of a batch.

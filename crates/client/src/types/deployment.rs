@@ -6,14 +6,20 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use uuid::Uuid;
 
-use super::deployment_intent::{CheckResult, DeploymentIntent, DeploymentKind, LastStage};
+use super::deployment_intent::{
+    CheckResult, DeploymentIntent, DeploymentKind, DeploymentWriter, LastStage,
+};
 use super::instances::InstanceNeed;
+use super::reversal::Reversal;
 use super::{BatchItem, Problem, Stored};
 
 /// The most keys that an atomic batch or a deployment changes.
 pub const MAX_ATOMIC_KEYS: usize = 1_000;
 /// The most bytes of keys and values that an atomic batch or a deployment writes.
 pub const MAX_ATOMIC_BYTES: usize = 4 << 20;
+/// The most bytes of the commit of a deployment, and of the name of its stage.
+#[doc(hidden)]
+pub const MAX_NAME_BYTES: usize = 100;
 
 /// The body of `POST /kv/{prefix}/_deployments`. It has at most one of `items`, `undo` and `restore`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -65,6 +71,13 @@ pub struct DeploymentRequest {
     /// What its check expects of the instances of each user, in up to 1 MiB. Nodes before 0.5 refuse this.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub instances: BTreeMap<String, InstanceNeed>,
+    /// With `undo` or `restore`: refuses later deployments that bring the bad values back, until one of the kind `apply`
+    /// leaves none of them, or the hold is lifted. Nodes before 0.5 refuse this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub hold: bool,
+    /// The program that makes it. Nodes before 0.5 refuse this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub writer: Option<DeploymentWriter>,
 }
 
 /// The record of a deployment.
@@ -110,6 +123,9 @@ pub struct Deployment {
     /// What it was meant to do. Nodes of release 0.3 omit this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub intent: Option<DeploymentIntent>,
+    /// Whether it is a rollback or an undo whose hold has not ended.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub held: bool,
 }
 
 impl Deployment {
@@ -129,6 +145,16 @@ impl Deployment {
     /// See [`DeploymentIntent::schemas`].
     pub fn schemas(&self) -> &[String] {
         self.intent.as_ref().map_or(&[], |intent| &intent.schemas)
+    }
+
+    /// The `NAMESPACE/NAME` of the `KvsConfigMap` that has made it. Only for a record without a writer is the message read.
+    pub fn config_map(&self) -> Option<&str> {
+        match self.intent.as_ref().and_then(|intent| intent.writer.as_ref()) {
+            Some(DeploymentWriter { kind, name }) => {
+                name.as_deref().filter(|_| kind == DeploymentWriter::CONFIG_MAP)
+            }
+            None => Some(self.message.rsplit_once(DeploymentWriter::BY_CONFIG_MAP)?.1),
+        }
     }
 
     /// Whether the values that it leaves have a check that they have not passed.
@@ -259,6 +285,24 @@ pub struct Delivery {
     /// What this node accepts. Nodes of release 0.3 omit this, and refuse `kind`, `schemas`, `stage` and `last_stage`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepts: Option<DeploymentLimits>,
+    /// With `verify`: the rollbacks and undos that have a hold, and the latest others, newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reversals: Vec<Reversal>,
+    /// The names of the members at this node's site that run a release before 0.5, and so ignore holds.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub nodes_without_holds: Vec<String>,
+}
+
+impl Delivery {
+    /// The `reversals` that have a hold.
+    pub fn holds(&self) -> impl Iterator<Item = &Reversal> {
+        self.reversals.iter().filter(|reversal| reversal.held)
+    }
+
+    /// Whether a request may name its `writer`, even if a load balancer gives it to another node.
+    pub fn records_writers(&self) -> bool {
+        self.accepts.is_some_and(|node| node.holds) && self.nodes_without_holds.is_empty()
+    }
 }
 
 /// A key whose mode keeps it from an edge. The edge confirms the deployment without it.
@@ -285,6 +329,12 @@ pub struct DeploymentLimits {
     pub batch_size: usize,
     /// Whether the node keeps history, without which it refuses retention periods and cannot undo a change.
     pub history: bool,
+    /// The level of zstd with which it compresses values before quotas count them, or 0 for none. Nodes before 0.5 omit this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compression_level: Option<i32>,
+    /// Whether it accepts `hold` and `writer`, as nodes do since 0.5.
+    #[serde(default)]
+    pub holds: bool,
 }
 
 /// What a node has confirmed.

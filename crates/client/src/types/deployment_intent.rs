@@ -21,6 +21,31 @@ pub struct DeploymentIntent {
     pub stage: Option<String>,
     /// The last stage that its rollout was going to change after this one.
     pub last_stage: Option<LastStage>,
+    /// The program that has made it. Programs and nodes before 0.5 record none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub writer: Option<DeploymentWriter>,
+    /// The ids of the rollbacks and undos whose bad values it has brought back.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reverses: Vec<String>,
+}
+
+/// The program that makes a deployment, by its own account. The author cannot show that, since authentication can be off.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct DeploymentWriter {
+    /// `kvs`, `KvsConfigMap`, or the name of another program, in up to 100 bytes.
+    pub kind: String,
+    /// Which one of its kind it is, in up to 400 bytes. For a `KvsConfigMap`, that is `NAMESPACE/NAME`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+}
+
+impl DeploymentWriter {
+    /// The `kind` of the operator's deployments.
+    pub const CONFIG_MAP: &str = "KvsConfigMap";
+    /// What precedes the name of a `KvsConfigMap` in its messages. Operators before 0.5 know each other only by this.
+    #[doc(hidden)]
+    pub const BY_CONFIG_MAP: &str = ", by KvsConfigMap ";
 }
 
 /// What a deployment is for.

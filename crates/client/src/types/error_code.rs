@@ -139,4 +139,5 @@ error_codes! {
     // New codes go below this line, so that `ALL` keeps its type and each released variant keeps its discriminant.
     ---
     QuotaExceeded = "quota-exceeded", 409, "Quota exceeded";
+    Held = "held", 409, "Held by a rollback";
 }

@@ -3,6 +3,7 @@
 
 #![expect(missing_docs, reason = "the present forms describe each field")]
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
@@ -25,6 +26,16 @@ use super::{RevisionOp, Superseded, Value, value::some};
 #[serde(deny_unknown_fields)]
 pub struct BatchRequest {
     pub items: Vec<BatchItem>,
+}
+
+/// The fields of [`full::ParsedFile`] that all releases have.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct ParsedFile {
+    pub format: String,
+    pub items: Vec<BatchItem>,
+    pub invalid: Vec<String>,
+    pub left_out: BTreeMap<String, u64>,
 }
 
 /// The fields of [`full::Health`] that all releases have.

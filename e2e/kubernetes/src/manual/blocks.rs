@@ -23,6 +23,7 @@ macro_rules! run_by_scenarios {
 
 run_by_scenarios! {
     DEPLOY_FOLDER = at("docs/manage/gitops.md", "Deploy a folder", 0);
+    UNDO_WITH_HOLD = at("docs/manage/gitops.md", "Roll back", 0);
     OVERRIDE = at("docs/operate/rollouts-kubernetes.md", "Override the safety checks", 0);
     SCALE = at(OPERATE, "Change the number of nodes", 0);
     BACK_UP = at(OPERATE, "Back up", 0);

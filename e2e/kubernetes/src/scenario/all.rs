@@ -498,8 +498,10 @@ pub(super) static ALL: &[Scenario] = &[
     Scenario {
         name: "deployments",
         criteria: "examples/kubernetes/gitops gives a cluster, a team with a quota and its configuration; a binding sees no \
-                   mixed state in 50 changes while the operator is killed; an invalid change writes nothing, and fails the \
-                   waits of kubectl and Helm; a Secret with a mode; a Job with stages; more entries than a deployment takes",
+                   mixed state in 50 changes while the operator is killed; a rollback is reverted with an event, or holds \
+                   until the files are corrected; an invalid change writes nothing, and fails the \
+                   waits of kubectl and Helm; a Secret with a mode; an undecrypted or ambiguous password is \
+                   refused; a Job with stages; more entries than a deployment takes",
         gate: false,
         requires: &[Requirement::Helm],
         run: |testbed, namespace| Box::pin(deployments::run(testbed, namespace)),

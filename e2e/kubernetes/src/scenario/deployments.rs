@@ -1,4 +1,4 @@
-//! A team that works only with manifests, and never with `kubectl exec`.
+//! A team that works only with manifests, and with `kubectl exec` only in an emergency.
 
 use std::fs;
 use std::time::Duration;
@@ -34,8 +34,10 @@ struct Team {
 pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let team = Team::create(testbed, namespace).await?;
     let states = team.changes_arrive_whole().await?;
+    team.a_rollback_holds_only_on_request().await?;
     team.invalid_files_change_nothing().await?;
     team.secret_gets_its_mode().await?;
+    team.misread_passwords_are_refused().await?;
     team.entries_are_deployed_by_helm().await?;
     team.second_writer_is_refused().await?;
     team.job_rolls_out().await?;
@@ -105,6 +107,54 @@ impl Team {
         Ok(states.len())
     }
 
+    /// Begins and ends with the limit `CHANGES`.
+    async fn a_rollback_holds_only_on_request(&self) -> Result<(), Failure> {
+        let (good, bad) = (format!(r#"{{"limit":{CHANGES}}}"#), CHANGES + 1);
+        let id = self.status("shop-config").await?.deployment.unwrap_or_default().id;
+        self.change(bad).await?;
+        self.shows("config/cart?raw", &bad.to_string()).await?;
+        let rollback = format!("kubectl exec db-0 -- kvs rollback shop/config --to {id} --yes");
+        let printed = self.terminal.shell(&format!("{rollback} 2>&1")).await?;
+        let name = format!("KvsConfigMap {}/shop-config", self.cluster.namespace);
+        expect(printed.contains(&name), || {
+            format!("the rollback does not name {name}: {printed}")
+        })?;
+        until("the reverted rollback has an event", SOON, async || {
+            let events =
+                self.terminal.shell("kubectl get events --field-selector reason=Reverted").await?;
+            Ok(events.contains("has reverted the rollback").then_some(()))
+        })
+        .await?;
+        self.shows("config/cart?raw", &bad.to_string()).await?;
+
+        self.terminal.run(&blocks::UNDO_WITH_HOLD.read()?).await?;
+        reports(&self.cluster, "shop-config", "Held", "kvs deployment lift shop/config").await?;
+        self.terminal
+            .shell("echo 'level: info' >>shop/config/payment.yaml; kubectl apply -k shop")
+            .await?;
+        self.wait("Stalled", "30s").await?;
+        reports(&self.cluster, "shop-config", "Held", "shop/config/cart").await?;
+        let version = async || {
+            self.cluster
+                .of::<KvsConfigMap>()
+                .get("shop-config")
+                .await
+                .map(|it| it.metadata.resource_version)
+        };
+        let before = version().await?;
+        // This lasts for more than two attempts of the operator.
+        expect(self.wait("Ready", "12s").await.is_err(), || "a held change is ready".into())?;
+        expect(version().await? == before, || "the status of a held change keeps changing".into())?;
+        self.shows("config/cart?raw", &good).await?;
+
+        self.terminal.shell("sed -i '/^level: /d' shop/config/payment.yaml").await?;
+        self.change(CHANGES).await?;
+        self.wait("Ready", "1m").await?;
+        let listed =
+            self.terminal.shell("kubectl exec db-0 -- kvs deployment list shop/config").await?;
+        expect(!listed.contains(",held"), || format!("the revert has not ended the hold: {listed}"))
+    }
+
     async fn invalid_files_change_nothing(&self) -> Result<(), Failure> {
         self.change(0).await?;
         expect(self.wait("Ready", "5s").await.is_err(), || {
@@ -139,6 +189,40 @@ impl Team {
             .ask("GET", &self.url_of("secrets/db"), None, Some(&self.application))
             .await?;
         expect(matches!(answer.status, 403 | 404), || format!("another user gets {answer:?}"))
+    }
+
+    /// Flux and Argo CD pass on a file of SOPS as it is if they have no key.
+    async fn misread_passwords_are_refused(&self) -> Result<(), Failure> {
+        let cipher = "ENC[AES256_GCM,data:Yg==,iv:KS==,tag:R+==,type:str]";
+        let encrypted = format!("PASSWORD={cipher}\nsops_mac={cipher}\nsops_version=3.10.2");
+        let apply = async |text: &str| {
+            let script = format!(
+                "printf '%s\\n' '{text}' >db.env
+                 kubectl create secret generic env-files --from-file=db.env --dry-run=client -o yaml \
+                   --from-literal='kvs-apply.yaml={{merge: true, modes: {{.: cdwr--------}}}}' | kubectl apply -f -
+                 kubectl create configmap env-entries --from-env-file=db.env --dry-run=client -o yaml | kubectl apply -f -"
+            );
+            self.terminal.shell(&script).await
+        };
+        apply("PASSWORD=plum7").await?;
+        let files = json!({ "prefix": "shop/files", "source": "files", "kind": "Secret" });
+        make(&self.cluster, "env-files", files).await?;
+        make(&self.cluster, "env-entries", json!({ "prefix": "shop/env", "source": "configMap" }))
+            .await?;
+        let keys = ["files/db/PASSWORD?raw", "env/PASSWORD?raw"];
+        for key in keys {
+            self.shows(key, "plum7").await?;
+        }
+        apply(&encrypted).await?;
+        for (name, key) in ["env-files", "env-entries"].into_iter().zip(keys) {
+            reports(&self.cluster, name, "Refused", "let Flux or Argo CD decrypt it").await?;
+            self.shows(key, "plum7").await?;
+        }
+        apply("PASSWORD=Tr0ub #4dor").await?;
+        reports(&self.cluster, "env-files", "Refused", "put the value in double quotes").await?;
+        self.shows(keys[0], "plum7").await?;
+        apply(r#"PASSWORD="Tr0ub #4dor""#).await?;
+        self.shows(keys[0], "Tr0ub #4dor").await
     }
 
     async fn entries_are_deployed_by_helm(&self) -> Result<(), Failure> {

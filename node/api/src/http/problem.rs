@@ -18,6 +18,7 @@ use thiserror::Error;
 
 use super::request::rate_limit;
 use super::routes::consul::ConsulError;
+use crate::operations::deployment::holds::Held;
 use crate::operations::{Denial, Error, NotForgotten};
 
 /// Why a request fails: in its operation, or for a reason that only a route knows.
@@ -289,14 +290,8 @@ impl Problem {
         if let Some(text) = self.internal() {
             tracing::error!(request_id, error = text, "a request failed");
         }
-        let view = self.view(Some(request_id));
-        // Plain structs, whose serialization cannot fail.
-        let body = serde_json::to_vec(&view).unwrap_or_default();
-        let mut response = Response::new(Body::from(body));
-        *response.status_mut() = self.status();
+        let mut response = response_with(&self.view(Some(request_id)));
         let headers = response.headers_mut();
-        let kind = HeaderValue::from_static(kvs_client::PROBLEM_CONTENT_TYPE);
-        headers.insert(CONTENT_TYPE, kind);
         if self.status() == StatusCode::SERVICE_UNAVAILABLE {
             headers.insert(RETRY_AFTER, HeaderValue::from_static("1"));
         }
@@ -317,6 +312,37 @@ impl Problem {
         }
         response
     }
+}
+
+impl Held {
+    /// The problem document.
+    pub(super) fn view(&self) -> ProblemView {
+        let code = ErrorCode::Held;
+        ProblemView {
+            kind: code.kind().to_owned(),
+            title: code.title().to_owned(),
+            status: code.status(),
+            detail: self.reason.clone(),
+            request_id: None,
+            absence: None,
+            since: None,
+        }
+    }
+
+    /// It has no request ID. An operator of release 0.4 would write each new one into its status, and so retry at once.
+    pub(super) fn response(&self) -> Response<Body> {
+        response_with(&self.view())
+    }
+}
+
+fn response_with(view: &ProblemView) -> Response<Body> {
+    // Plain structs, whose serialization cannot fail.
+    let mut response = Response::new(Body::from(serde_json::to_vec(view).unwrap_or_default()));
+    *response.status_mut() =
+        StatusCode::from_u16(view.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    let kind = HeaderValue::from_static(kvs_client::PROBLEM_CONTENT_TYPE);
+    response.headers_mut().insert(CONTENT_TYPE, kind);
+    response
 }
 
 /// The value of `WWW-Authenticate` (RFC 6750, section 3).

@@ -143,6 +143,19 @@ pub static ROUTES: &[Route] = &[
         .access(READ)
         .without_root()
         .describe(deployments::describe_delivery),
+    Route::post(
+        "check_reversals",
+        "/kv/{prefix}/_reversals",
+        Endpoint::Prefix(&deployments::reversals),
+    )
+    .access(READ)
+    .body(BodyRule::Batch)
+    .without_root()
+    .describe(deployments::describe_reversals),
+    Route::delete("lift_holds", "/kv/{prefix}/_holds", Endpoint::Prefix(&deployments::lift))
+        .access(READ_WRITE)
+        .without_root()
+        .describe(deployments::describe_lift),
     Route::post("start_roll_call", "/kv/{prefix}/_roll-calls", Endpoint::Prefix(&instances::start))
         .access(READ)
         .body(BodyRule::Value)
@@ -379,6 +392,9 @@ pub static ROUTES: &[Route] = &[
     Route::get("read_group", "/api/groups/{name}", Endpoint::Name(&groups::read))
         .access(Access::Accounts(Right::ReadGroups))
         .describe(groups::describe_read),
+    Route::get("read_group_id", "/api/groups/{name}/id", Endpoint::Name(&groups::read_id))
+        .access(Access::Authenticated)
+        .describe(groups::describe_read_id),
     Route::patch("update_group", "/api/groups/{name}", Endpoint::Name(&groups::update))
         .access(Access::Accounts(Right::UpdateGroups))
         .body(BodyRule::Value)

@@ -2,14 +2,17 @@
 //!
 //! [`deploy`] checks a request. [`plan`] turns it into changes of keys, with [`revert`] for an undo or a restore, and
 //! [`schemas`] into changes of schemas. [`records`] describes both. [`list`] reads the records, [`state`] changes them, and
-//! [`delivery`] reports who has confirmed a deployment.
+//! [`delivery`] reports who has confirmed a deployment. [`reversals`] finds the values that a rollback takes out, and [`holds`]
+//! keeps them out.
 
 pub(crate) mod delivery;
 pub(crate) mod deploy;
 mod edges;
+pub(crate) mod holds;
 pub(crate) mod list;
 mod plan;
 mod records;
+mod reversals;
 mod revert;
 mod schemas;
 pub(crate) mod state;
@@ -21,7 +24,7 @@ use kvs_core::{
     Body, Command, Condition, ContentType, Expiry, Key, Prefix, RecordId, Right, UserId, Version,
 };
 use kvs_storage::records::View;
-use kvs_storage::records::deployments::StoredEntry;
+use kvs_storage::records::deployments::{Provenance, StoredEntry};
 use kvs_storage::writer::Write;
 use serde::Serialize;
 
@@ -86,8 +89,33 @@ fn write_record(
     Ok(Write { record, command })
 }
 
-fn describe(context: &Context, prefix: &Key, stored: StoredEntry) -> Deployment {
-    let StoredEntry { entry, node, at, intent, check, .. } = stored;
+fn delete_record(record: RecordId) -> Write {
+    Write { record, command: Command::delete(new_version_id()) }
+}
+
+/// An entry with the rest of what clients see of a deployment.
+struct Shown {
+    stored: StoredEntry,
+    provenance: Provenance,
+    is_held: bool,
+}
+
+impl Shown {
+    fn of(view: &View<'_>, prefix: &Key, stored: StoredEntry) -> Result<Self, Error> {
+        let id = &stored.entry.id;
+        let (provenance, is_held) = (view.provenance(prefix, id)?, view.is_held(prefix, id)?);
+        Ok(Self { stored, provenance, is_held })
+    }
+
+    async fn read(context: &Context, prefix: &Key, id: &str) -> Result<Self, Error> {
+        let (prefix, id) = (prefix.clone(), id.to_owned());
+        read(context, move |view| Self::of(view, &prefix, find(view, &prefix, &id)?)).await
+    }
+}
+
+fn describe(context: &Context, prefix: &Key, shown: Shown) -> Deployment {
+    let Shown { stored: StoredEntry { entry, node, at, intent, check, .. }, provenance, is_held } =
+        shown;
     let prefixes = context.database().deployments().read();
     let current = prefixes.get(prefix.as_str()).and_then(|deployed| deployed.current_id());
     Deployment {
@@ -116,7 +144,10 @@ fn describe(context: &Context, prefix: &Key, stored: StoredEntry) -> Deployment 
             schemas: intent.schemas,
             stage: intent.stage,
             last_stage: intent.last_stage,
+            writer: provenance.writer,
+            reverses: provenance.reverses,
         }),
+        held: is_held,
     }
 }
 

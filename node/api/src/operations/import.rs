@@ -4,16 +4,20 @@ use std::collections::{BTreeMap, HashMap};
 use std::io::Cursor;
 
 use bytes::Bytes;
-use kvs_client::{BatchItem, JSON_CONTENT_TYPE, ParsedFile, Value};
+use kvs_client::full::{ImportProblem, ParsedFile};
+use kvs_client::{BatchItem, JSON_CONTENT_TYPE, Value};
 use kvs_core::UnixMillis;
-use kvs_formats::diagnostic::{Audience, Diagnostic};
+use kvs_formats::diagnostic::{Audience, Diagnostic, Remedy};
 use kvs_formats::import::{
-    self, Effect, Expiry, Format, Item, KeyWrite, Keys, Options, Record, Repeats,
+    self, Effect, Expiry, Format, Item, KeyWrite, Keys, Options, Record, References, Repeats,
 };
 use kvs_system::data_dir::is_rescue_file;
 use kvs_system::text::{TextReader, is_gzip};
 
 use super::Error;
+
+/// The bytes at the start of a file that are compared with other readers.
+const INSPECTED: usize = 1 << 20;
 
 pub(crate) fn read(
     body: Bytes,
@@ -39,15 +43,17 @@ pub(crate) fn read(
     let format = format.map_err(|reason| {
         let formats = Format::ALL.map(Format::name).join(", ");
         Error::Content(format!(
-            "the format is not recognised: {reason}; name it in `from`: {formats}"
+            "the format is not recognised: {reason}; choose the format (`from`): {formats}"
         ))
     })?;
+    let start = text.peek(INSPECTED);
+    let notices =
+        import::differences(format, &String::from_utf8_lossy(&start), References::Unstated);
+    let notices = notices.iter().map(|notice| notice.sentence(Audience::Import)).collect();
     let mut items = Vec::new();
     let mut positions = HashMap::new();
-    let (mut invalid, mut repeats) = (Vec::new(), Repeats::default());
-    let mut refuse = |reason: Diagnostic| {
-        invalid.extend(repeats.admits(&reason).then(|| reason.sentence(Audience::Import)));
-    };
+    let (mut reasons, mut repeats) = (Vec::new(), Repeats::default());
+    let mut refuse = |reason: Diagnostic| reasons.extend(repeats.admits(&reason).then_some(reason));
     let mut left_out = BTreeMap::new();
     let mut leave_out = |kind: &str| *left_out.entry(kind.to_owned()).or_insert(0) += 1;
     let mut size = 0;
@@ -90,8 +96,20 @@ pub(crate) fn read(
             Err(interrupted) => refuse(interrupted.error.into()),
         }
     }
-    invalid.extend(repeats.summary());
-    Ok(ParsedFile { format: format.name().to_owned(), items, invalid, left_out })
+    reasons.extend(repeats.summary().into_iter().map(Diagnostic::new));
+    let invalid = reasons.iter().map(|reason| reason.sentence(Audience::Import)).collect();
+    let problems = reasons.into_iter().map(problem).collect();
+    Ok(ParsedFile { format: format.name().to_owned(), items, invalid, problems, notices, left_out })
+}
+
+fn problem(mut reason: Diagnostic) -> ImportProblem {
+    let remedy =
+        reason.remedy.take_if(|it| matches!(it, Remedy::Rename(_) | Remedy::AmbiguousDecimal));
+    ImportProblem {
+        reason: reason.sentence(Audience::Import),
+        decimal: remedy == Some(Remedy::AmbiguousDecimal),
+        rename: if let Some(Remedy::Rename(rule)) = remedy { Some(rule) } else { None },
+    }
 }
 
 /// `None` if the value has expired already.

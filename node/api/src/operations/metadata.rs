@@ -1,16 +1,20 @@
 //! Reads and changes the owner, group, mode and defaults of a key or prefix.
 
+use kvs_core::account::Name;
 use kvs_core::decide::{Condition, Expiry};
 use kvs_core::fields::{self, Edited, Field};
 use kvs_core::store_merge::access::reveals;
-use kvs_core::{Absence, Body, Command, Format, Key, Meta, RecordId, UserId, Version};
+use kvs_core::{
+    Absence, Body, Command, Format, GroupId, Key, Meta, RecordId, Right, UserId, Version,
+};
+use kvs_runtime::node::accounts::find_group;
 use kvs_storage::caller::Caller;
 use kvs_storage::records::View;
 use kvs_storage::store::StoreError;
 
 use super::values::new_version_id;
 use super::write::{Checked, repeat};
-use super::{Context, Error, denial, key_access};
+use super::{Context, Error, denial, key_access, scopes};
 
 /// The metadata of a key as a caller may see it.
 pub(crate) struct KeyMetadata {
@@ -151,6 +155,17 @@ pub(crate) async fn change(
     repeat(context, key, plan).await?;
     // Read as the owner: the change may have made the key unreadable for the caller.
     read_as(context, &Caller::local_admin(), key).await
+}
+
+/// The id of a group to which the caller could give the key. Other callers do not learn whether the group exists.
+pub(crate) fn group_id(context: &Context, key: &Key, name: &Name) -> Result<GroupId, Error> {
+    let (caller, directory) = (&context.caller, context.database().authenticator().directory());
+    let found = find_group(&directory, name).map(|group| group.id);
+    let is_member = |id| caller.authenticated().is_some_and(|user| user.rights.groups.contains(id));
+    if !caller.permits(Right::ReadGroups) && !found.as_ref().is_ok_and(is_member) {
+        scopes::check_rights_on(caller, &[Right::UpdateResources], key)?;
+    }
+    Ok(found?)
 }
 
 /// The write that gives a key the metadata of an earlier version, or none, if the caller may do that.

@@ -10,7 +10,9 @@ use kvs_formats::diagnostic::{Diagnostic, Remedy};
 use kvs_types::Mode;
 use kvs_types::metadata::{Class, Permission};
 
-use super::changes::KeyChange;
+use super::changes::{KeyChange, Reversed};
+use super::groups::Group;
+use super::holds;
 use super::plan::Plan;
 use super::reporter::Reporter;
 use super::state::governing;
@@ -21,7 +23,8 @@ use crate::format::shell_word;
 /// The requests for metadata that are under way at a time.
 pub(crate) const CONCURRENCY: usize = 8;
 
-/// A reason for each key whose own mode grants more than the mode of the manifest above it, which then has no effect there.
+/// A reason for each key whose own mode grants more than the mode of the manifest above it, which then has no effect there,
+/// and for each key that lacks the group of that mode.
 pub(super) async fn overrides(
     client: &Client,
     plan: &Plan<'_>,
@@ -30,19 +33,25 @@ pub(super) async fn overrides(
     let options = &reporter.options_without_token;
     let reading = stream::iter(inheriting(plan, reporter)).map(|key| governing(client, key));
     let found: Vec<_> = reading.buffered(CONCURRENCY).try_collect().await?;
-    let modes: BTreeMap<String, Mode> =
-        found.into_iter().flatten().map(|found| (found.key, found.mode)).collect();
-    let reason = |(key, own): (&String, &Mode)| {
-        let (above, wanted) = plan.stage.mode_of(key)?;
-        (above != key.as_str() && own.and(wanted) != *own).then(|| {
-            format!(
+    let found: BTreeMap<_, _> =
+        found.into_iter().flatten().map(|it| (it.key, (it.mode, it.group))).collect();
+    let reason = |(key, (own, group)): (&String, &(Mode, _))| {
+        let (above, wanted) = plan.stage.mode_of(key).filter(|(above, _)| above != key)?;
+        if own.and(wanted) != *own {
+            return Some(format!(
                 "{key} has its own mode {own}, so the mode {wanted} of {above} does not protect it; list it in `modes`, \
                  or run: kvs chmod {wanted} {}{options}",
                 shell_word(key)
-            )
-        })
+            ));
+        }
+        let wanted =
+            Group::wanted(plan.stage, plan.state, above).filter(|it| it.differs_from(*group))?;
+        Some(format!(
+            "{key} has metadata of its own, so the group {} of {above} does not apply to it; list it in `modes` and `groups`",
+            wanted.name
+        ))
     };
-    Ok(modes.iter().filter_map(reason).map(Diagnostic::new).collect())
+    Ok(found.iter().filter_map(reason).map(Diagnostic::new).collect())
 }
 
 /// The keys below the modes of the manifest. Each takes a request, so their number is limited, and changed ones come first.
@@ -71,8 +80,10 @@ pub(super) async fn disclosures(
     for change in plan.modes.iter().filter(|change| change.adds_readers()) {
         let key = change.key;
         if plan.state.has_values_at(key) || had_values(client, plan.prefix(), key).await? {
+            let group =
+                change.group.map(|it| format!(" with the group {}", it.name)).unwrap_or_default();
             let cause = format!(
-                "the mode {} lets more users read {key}, also its earlier and deleted values; remove old secrets with \
+                "the mode {}{group} lets more users read {key}, also its earlier and deleted values; remove old secrets with \
                  `kvs erase`",
                 change.after
             );
@@ -109,23 +120,6 @@ pub(super) fn renamed_secret(
             created.key
         ))
     })
-}
-
-/// Reports each mode that is meant for a group, while its key has none. Applications would silently lack those values.
-pub(super) fn note_missing_groups(plan: &Plan<'_>, reporter: &Reporter) {
-    let options = &reporter.options_without_token;
-    for (key, mode) in &plan.stage.modes {
-        let reads = |class| mode.0.allows(class, Permission::Read);
-        if reads(Class::Group)
-            && !reads(Class::Others)
-            && plan.state.modes.get(key).is_some_and(|it| !it.has_group)
-        {
-            reporter.notice(format!(
-                "{key} has no group, so only its owner and administrators can read it; run: kvs chown OWNER:GROUP {}{options}",
-                shell_word(key)
-            ));
-        }
-    }
 }
 
 /// Whether the node still knows of a deleted value at or below a key of the prefix.
@@ -167,6 +161,8 @@ pub(super) async fn masked_plan<'a>(
         let values = [change.before.map(|item| &item.value), change.after];
         let mut shown = KeyChange::new(plan.prefix(), change.key, values, reveal);
         shown.reverts_drift = plan.state.drifted_keys.contains(change.key);
+        let mut reversed = plan.state.report.reversed.iter();
+        shown.reverses = reversed.find(|it| holds::has_key(it, change.key)).map(Reversed);
         shown
     });
     masking.buffered(CONCURRENCY).collect().await

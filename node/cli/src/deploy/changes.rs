@@ -1,10 +1,12 @@
 //! A change of a key as plans, rollbacks and `kvs diff` show it.
 
 use clap::Args;
+use kvs_client::full::Reversal;
 use kvs_client::{ChangeAction, DeploymentChange, Value};
 use kvs_system::text::escaped;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
+use super::holds;
 use super::target::name_below;
 use crate::difference::{self, Difference, Reveal};
 use crate::{CommandResult, output};
@@ -65,6 +67,19 @@ pub(crate) struct KeyChange<'a> {
     /// Whether it replaces a write that the current deployment did not mean, such as a manual fix.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) reverts_drift: bool,
+    /// The latest rollback or undo whose bad values it brings back.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) reverses: Option<Reversed<'a>>,
+}
+
+/// JSON has only its id.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Reversed<'a>(pub(super) &'a Reversal);
+
+impl Serialize for Reversed<'_> {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        self.0.id.serialize(to)
+    }
 }
 
 impl<'a> KeyChange<'a> {
@@ -83,7 +98,7 @@ impl<'a> KeyChange<'a> {
             after.filter(|_| before.is_none()).map(|value| difference::summary(key, value, reveal));
         let difference =
             before.zip(after).map(|(old, new)| difference::between(key, old, new, reveal));
-        Self { prefix, key, action, value, difference, reverts_drift: false }
+        Self { prefix, key, action, value, difference, reverts_drift: false, reverses: None }
     }
 
     /// The node may lack the values of such a change.
@@ -114,6 +129,7 @@ impl<'a> KeyChange<'a> {
         lines.extend(self.reverts_drift.then(|| {
             "      ! reverts a manual change, or that of a concurrent deployment".to_owned()
         }));
+        lines.extend(self.reverses.map(|it| format!("      ! reverses {}", holds::describe(it.0))));
         lines
     }
 

@@ -264,6 +264,8 @@ mod tests {
             edges,
             now: 0,
             accepts: None,
+            reversals: Vec::new(),
+            nodes_without_holds: Vec::new(),
         }
     }
 

@@ -210,7 +210,7 @@ fn first_line(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).lines().next().unwrap_or_default().to_owned()
 }
 
-fn without_mark(commit: &str) -> &str {
+pub(super) fn without_mark(commit: &str) -> &str {
     commit.strip_suffix(DIRTY).unwrap_or(commit)
 }
 
@@ -219,7 +219,7 @@ pub(super) fn is_same(one: &str, other: &str) -> bool {
     without_mark(one) == without_mark(other)
 }
 
-fn is_hash(text: &str) -> bool {
+pub(super) fn is_hash(text: &str) -> bool {
     (SHORT..=64).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 

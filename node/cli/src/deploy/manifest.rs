@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use kvs_config::Duration;
-use kvs_formats::import::{Decimal, Format, Rename};
+use kvs_formats::import::{Decimal, Format, References, Rename};
 use kvs_types::Key;
 use serde::{Deserialize, Deserializer};
 use serde_saphyr::{Spanned, UserMessageFormatter};
@@ -29,9 +29,14 @@ pub(super) struct Manifest {
     pub(super) schemas: BTreeMap<String, PathBuf>,
     /// By their keys below each prefix.
     pub(super) modes: BTreeMap<String, Mode>,
+    /// The names of the groups of some of those keys. A stage can name others.
+    pub(super) groups: BTreeMap<String, String>,
+    /// The file of the schema for all keys of a stage together. A stage can name another.
+    pub(super) document_schema: Option<PathBuf>,
     pub(super) retention: Retention,
     pub(super) options: ReadOptions,
     pub(super) keeps_crlf: bool,
+    pub(super) references: References,
     pub(super) secrets: Secrets,
     /// Whether layers are merged by field.
     pub(super) merges: bool,
@@ -66,6 +71,9 @@ struct Fields {
     schemas: Vec<(Text, Text)>,
     #[serde(deserialize_with = "entries")]
     modes: Vec<(Text, Text)>,
+    #[serde(deserialize_with = "entries")]
+    groups: Vec<(Text, Text)>,
+    document_schema: Option<PathBuf>,
     retention: Option<Text>,
     merge: bool,
     ignore: Vec<Text>,
@@ -83,6 +91,7 @@ struct ReadFields {
     decimal: Option<Text>,
     rename: Vec<Text>,
     keep_crlf: bool,
+    expand: Option<bool>,
     sops: bool,
     verbatim: Vec<Text>,
 }
@@ -94,15 +103,23 @@ pub(super) fn parse(text: &str) -> Result<Manifest, Invalid> {
             line: error.location().map_or(1, |location| location.line()),
             reason: without_place(&error.render_with_formatter(&UserMessageFormatter)),
         })?;
-    let Fields { stages, schemas, modes, retention, merge, ignore, read } =
+    let Fields { stages, schemas, modes, groups, document_schema, retention, merge, ignore, read } =
         fields.unwrap_or_default();
+    let modes = modes_by_key(&modes)?;
     Ok(Manifest {
-        stages: stages::entries(stages, text)?,
+        stages: stages::entries(stages, &modes, merge, text)?,
         schemas: by_name(&schemas, |file| Ok(file.into()))?,
-        modes: modes_by_key(&modes)?,
+        groups: groups_by_key(&groups, &modes)?,
+        modes,
+        document_schema,
         retention: retention
             .map_or(Ok(Retention::Default), |text| convert(&text, parse_retention))?,
         keeps_crlf: read.keep_crlf,
+        references: match read.expand {
+            None => References::Unstated,
+            Some(false) => References::Kept,
+            Some(true) => References::Expanded,
+        },
         secrets: if read.sops { Secrets::Decrypted } else { Secrets::Ordinary },
         merges: merge,
         wants_files: read.parse == Some(false),
@@ -130,6 +147,20 @@ fn modes_by_key(modes: &[(Text, Text)]) -> Result<BTreeMap<String, Mode>, Invali
         })?;
     }
     by_name(modes, |mode| Mode::try_from(mode.to_owned()).map_err(|error| error.to_string()))
+}
+
+fn groups_by_key(
+    groups: &[(Text, Text)],
+    modes: &BTreeMap<String, Mode>,
+) -> Result<BTreeMap<String, String>, Invalid> {
+    for (key, _) in groups {
+        let lacks_mode = || "list this key in `modes` too, to say what its group may do".to_owned();
+        convert(key, |key| modes.get(&parse_name(key)?).ok_or_else(lacks_mode))?;
+    }
+    by_name(groups, |name| match name {
+        "" => Err("write the name of a group".to_owned()),
+        name => Ok(name.to_owned()),
+    })
 }
 
 fn by_name<T>(
@@ -225,7 +256,12 @@ mod tests {
             prefix: prefix.into(),
             name: None,
             instances: BTreeMap::new(),
-            from: from.iter().map(|path| LayerEntry { path: path.into(), alias: None }).collect(),
+            groups: BTreeMap::new(),
+            document_schema: None,
+            from: from
+                .iter()
+                .map(|path| LayerEntry { path: path.into(), ..LayerEntry::default() })
+                .collect(),
         };
         assert_eq!(manifest.stages, [entry("a/b", &["base", ""]), entry("a/bc", &[""])]);
         assert_eq!(manifest.schemas.keys().collect::<Vec<_>>(), ["", "*/x"]);
@@ -251,8 +287,13 @@ mod tests {
             ("stages:\n- {prefix: a, instances: [shop]}", "mapping"),
             ("stages:\n- {prefix: a, instances: {'edge:*': 1%}}", "one user"),
             ("ignore: [a,\n  '[z-a]']", "range"),
+            ("stages:\n- {prefix: a, from: [{path: a.toml, select: prod}]}", "`merge: true`"),
+            ("merge: true\nstages: [{prefix: a, from: [{path: a.toml, select: []}]}]", "name of"),
             ("modes:\n  a: 600", "cdwr"),
             ("modes:\n  'a/*': cdwr--------", "pattern"),
+            ("modes: {a: cdwr--------}\ngroups: {b: tills}", "`modes`"),
+            ("stages:\n- {prefix: a, groups: {b: tills}}", "`modes`"),
+            ("modes: {a: cdwr--------}\ngroups: {a: ''}", "name of a group"),
             ("schemas:\n  _a: a.json", "_a"),
             ("schemas: {a: a.json,\n  a: b.json}", "duplicate"),
         ] {

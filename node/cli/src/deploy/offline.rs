@@ -1,5 +1,7 @@
 //! `kvs plan --offline`: checks the files, and prints the values of their stages.
 
+use kvs_client::full::DeploymentLimits;
+use kvs_config::Settings;
 use kvs_formats::diagnostic::Diagnostic;
 use kvs_system::text::escaped;
 use serde::Serialize;
@@ -26,11 +28,11 @@ struct Line<'a> {
 
 pub(super) fn run(
     target: &Target,
-    allowed: Allowed,
+    (allowed, skips_limits): (Allowed, bool),
     reveal: Reveal,
     reporter: &Reporter,
 ) -> CommandResult {
-    let empty = State::default();
+    let empty = State { accepts: Some(default_limits()), ..State::default() };
     let plans: Vec<_> =
         target.stages.iter().map(|stage| Plan::new(stage, target.retention, &empty)).collect();
     review::note_caveat(target, &plans, reporter);
@@ -39,9 +41,34 @@ pub(super) fn run(
     )?;
     let reasons = plans.iter().flat_map(|plan| {
         let lacks_values = refusals::mass_delete(plan).filter(|_| !allowed.mass_delete);
-        lacks_values.into_iter().chain(violations::of_plan(plan).into_values().map(Diagnostic::new))
+        let invalid =
+            refusals::of_names(plan).into_iter().chain(violations::of_plan(plan).into_values());
+        lacks_values.into_iter().chain(invalid.map(Diagnostic::new))
     });
-    Ok(review::refuse(reasons.collect::<Vec<_>>(), "These files cannot be applied.")?)
+    review::refuse(reasons.collect::<Vec<_>>(), "These files cannot be applied.")?;
+    // Only a node knows which keys change, and a prefix may have grown over many deployments.
+    let checked = || plans.iter().filter(|_| !skips_limits);
+    for excess in checked().filter_map(refusals::size) {
+        reporter.notice(format!("if the node has none of these values yet, {excess}"));
+    }
+    let excesses = checked().flat_map(|plan| refusals::of_limits(plan, "the default of"));
+    Ok(review::refuse(
+        excesses.collect::<Vec<_>>(),
+        "A node with the default settings would refuse these files. If your nodes have higher limits, add --skip-limits.",
+    )?)
+}
+
+fn default_limits() -> DeploymentLimits {
+    let limits = Settings::default().limits;
+    DeploymentLimits {
+        value_size: limits.value_size.as_len(),
+        json_depth: limits.json_depth,
+        batch_items: limits.batch_items,
+        batch_size: limits.batch_size.as_len(),
+        history: true,
+        compression_level: None,
+        holds: true,
+    }
 }
 
 fn print(plan: &Plan<'_>, reveal: Reveal, is_json: bool) -> CommandResult {

@@ -39,6 +39,8 @@ pub(super) async fn with_intent(
         schemas: Vec::new(),
         stage: None,
         last_stage: None,
+        writer: None,
+        reverses: Vec::new(),
     };
     Ok(Deployment { intent: Some(intent), ..deployment })
 }

@@ -8,6 +8,7 @@ use kvs_types::json::compact;
 use kvs_types::metadata::{Class, Permission};
 use serde_json::value::RawValue;
 
+use super::groups::Group;
 use super::state::{KeyMode, State};
 use super::target::{Retention, Stage};
 use crate::difference::{is_same, looks_secret};
@@ -44,6 +45,8 @@ pub(super) struct ModeChange<'a> {
     pub(super) key: &'a str,
     pub(super) before: KeyMode,
     pub(super) after: Mode,
+    /// The group that is set together with the narrowed mode.
+    pub(super) group: Option<Group<'a>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -125,12 +128,7 @@ impl<'a> Plan<'a> {
                 .filter(|it| !it.shortens())
                 .map(|it| (self.prefix().to_owned(), it.after)),
         );
-        for ModeChange { key, before, after } in &self.modes {
-            modes.insert(
-                (*key).to_owned(),
-                KeyMode { mode: before.mode.and(*after), is_inherited: false, ..*before },
-            );
-        }
+        modes.extend(self.modes.iter().map(|change| (change.key.to_owned(), change.meanwhile())));
         self.state.hash_with(None, &retentions, &modes)
     }
 
@@ -150,6 +148,7 @@ impl<'a> Plan<'a> {
             id,
             previous: self.state.current.as_ref().map(|current| current.id.clone()),
             kind: self.state.records_intents().then_some(kind),
+            writer: self.state.writer.clone(),
             ..DeploymentRequest::default()
         };
         if kind == DeploymentKind::Apply {
@@ -180,7 +179,7 @@ impl<'a> Plan<'a> {
     }
 
     /// The writes, each on the condition that its key is as it was planned.
-    fn items(&self) -> Vec<BatchItem> {
+    pub(super) fn items(&self) -> Vec<BatchItem> {
         self.changes.iter().map(Change::item).collect()
     }
 
@@ -213,23 +212,54 @@ impl Change<'_> {
 }
 
 impl ModeChange<'_> {
-    /// The mode that is set before the values, which grants only what both modes grant.
-    pub(super) fn narrowed(&self) -> Option<Mode> {
-        let both = self.before.mode.and(self.after);
-        (self.before.is_inherited || both != self.before.mode).then_some(both)
+    pub(super) fn changes_mode(&self) -> bool {
+        self.before.is_inherited || self.before.mode != self.after
     }
 
-    pub(super) fn removes_access(&self) -> bool {
-        self.before.mode.and(self.after) != self.before.mode
+    /// The mode that grants what the present one does, once the key has its group. The members of a first group were others.
+    pub(super) fn present(&self) -> Mode {
+        let (mode, bits) = (self.before.mode, u64::from(self.before.mode.bits()));
+        let as_others = Mode::from_bits(bits & 0xF0F | (bits & 0x00F) << 4).unwrap_or(mode);
+        if self.group.is_some() && self.before.group.is_none() { as_others } else { mode }
+    }
+
+    /// Whether one group takes the place of another. That is one step, so that users who are in both keep their access.
+    pub(super) fn replaces_group(&self) -> bool {
+        self.before.group.zip(self.group).is_some_and(|(old, new)| new.id != Some(old))
+    }
+
+    /// What the key has while the values are written. Its mode grants only what both modes grant.
+    fn meanwhile(&self) -> KeyMode {
+        let group = self.group.map_or(self.before.own_group(), |group| group.id);
+        KeyMode { mode: self.present().and(self.after), is_inherited: false, group }
+    }
+
+    /// The mode that is set before the values.
+    pub(super) fn narrowed(&self) -> Option<Mode> {
+        let both = self.meanwhile().mode;
+        (self.before.is_inherited || self.group.is_some() || both != self.before.mode)
+            .then_some(both)
+    }
+
+    pub(super) fn removes_permissions(&self) -> bool {
+        self.meanwhile().mode != self.present()
+    }
+
+    fn removes_access(&self) -> bool {
+        self.removes_permissions() || self.replaces_group()
     }
 
     /// Whether users can read the key afterwards who cannot now.
     pub(super) fn adds_readers(&self) -> bool {
-        let gains = |class| {
-            self.after.allows(class, Permission::Read)
-                && !self.before.mode.allows(class, Permission::Read)
+        use Class::{Group, Others, Owner};
+        let gains = |(before, after)| {
+            self.after.allows(after, Permission::Read)
+                && !self.present().allows(before, Permission::Read)
         };
-        gains(Class::Others) || gains(Class::Owner) || self.before.has_group && gains(Class::Group)
+        gains((Others, Others))
+            || gains((Owner, Owner))
+            || (self.group.is_some() || self.before.own_group().is_some()) && gains((Group, Group))
+            || self.replaces_group() && (gains((Others, Group)) || gains((Group, Others)))
     }
 
     /// Whether the mode may be set already, and hide itself from a caller who does not administer the key.
@@ -242,7 +272,7 @@ impl ModeChange<'_> {
 
     /// The mode that is set once no stage can be undone any more.
     pub(super) fn widened(&self) -> Option<Mode> {
-        (self.before.mode.and(self.after) != self.after).then_some(self.after)
+        (self.meanwhile().mode != self.after).then_some(self.after)
     }
 }
 
@@ -281,12 +311,13 @@ fn schema_changes<'a>(stage: &'a Stage, state: &'a State) -> Vec<SchemaChange<'a
 }
 
 fn mode_changes<'a>(stage: &'a Stage, state: &'a State) -> Vec<ModeChange<'a>> {
-    let all = stage.modes.iter().map(|(key, after)| ModeChange {
-        key,
-        before: state.modes.get(key).copied().unwrap_or(KeyMode::DEFAULT),
-        after: after.0,
+    let all = stage.modes.iter().map(|(key, after)| {
+        let before = state.modes.get(key).copied().unwrap_or(KeyMode::DEFAULT);
+        let group =
+            Group::wanted(stage, state, key).filter(|group| group.differs_from(before.own_group()));
+        ModeChange { key, before, after: after.0, group }
     });
-    all.filter(|change| change.before.is_inherited || change.before.mode != change.after).collect()
+    all.filter(|change| change.changes_mode() || change.group.is_some()).collect()
 }
 
 #[cfg(test)]
@@ -346,10 +377,31 @@ mod tests {
         #[test]
         fn no_permission_is_granted_before_the_end(before in 0..0x1000_u64, after in 0..0x1000_u64, is_inherited: bool) {
             let [mode, after] = [before, after].map(|bits| Mode::from_bits(bits).unwrap());
-            let change = ModeChange { key: "a", before: KeyMode { mode, is_inherited, has_group: false }, after };
+            let change = ModeChange { key: "a", before: KeyMode { mode, is_inherited, group: None }, after, group: None };
             let meanwhile = change.narrowed().unwrap_or(mode);
             prop_assert_eq!(meanwhile, mode.and(after));
             prop_assert_eq!(change.widened().unwrap_or(meanwhile), after);
+        }
+
+        /// The users are in no group, in the old one, in the new one, or in both.
+        #[test]
+        fn every_new_reader_of_a_group_is_announced(before in 0..0x1000_u64, after in 0..0x1000_u64, old in prop::option::of(0..2_u128), is_inherited: bool) {
+            let [mode, after] = [before, after].map(|bits| Mode::from_bits(bits).unwrap());
+            let (old, new) = (old.map(Uuid::from_u128), Some(Uuid::from_u128(1)));
+            let before = KeyMode { mode, is_inherited, group: old };
+            let change = ModeChange { key: "a", before, after, group: Some(Group { name: "new", id: new }) };
+            let meanwhile = change.narrowed().unwrap();
+            prop_assert_eq!(change.widened().unwrap_or(meanwhile), after);
+            for groups in [&[][..], &[old], &[new], &[old, new]] {
+                let reads = |mode: Mode, group: Option<Uuid>| {
+                    mode.allows(if group.is_some() && groups.contains(&group) { Class::Group } else { Class::Others }, Permission::Read)
+                };
+                let [first, second, last] = [reads(mode, old), reads(meanwhile, new), reads(after, new)];
+                prop_assert!(!second || last, "only a reader of the end gets the new values");
+                prop_assert!(first || !second || change.replaces_group(), "only a replacement grants early");
+                prop_assert!(first || !last || change.adds_readers());
+                prop_assert!(!first || second || change.removes_access());
+            }
         }
     }
 

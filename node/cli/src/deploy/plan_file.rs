@@ -15,8 +15,8 @@ use super::target::Target;
 use crate::{CommandResult, Failure};
 
 const FORMAT: u32 = 1;
-/// That of a plan with `instances`, which earlier releases would apply without their check.
-const FORMAT_WITH_INSTANCES: u32 = 2;
+/// That of a plan with `instances` or `groups`, which earlier releases would silently apply without them.
+const EXTENDED_FORMAT: u32 = 2;
 /// How a plan file begins, which tells it from a JSON file with values.
 const START: &[u8] = br#"{"kvs_plan":"#;
 
@@ -95,7 +95,8 @@ pub(super) async fn write(path: &Path, review: &Review<'_>, plans: &[Plan<'_>]) 
     let nodes = plans.iter().flat_map(|plan| &plan.state.nodes).map(|node| node.id).collect();
     let recording = recording.iter().map(|plan| plan.prefix().to_owned()).collect();
     let basis = Basis { nodes, fingerprints, recording, stages };
-    let kvs_plan = if target.has_instances() { FORMAT_WITH_INSTANCES } else { FORMAT };
+    let has_groups = target.stages.iter().any(|stage| !stage.groups.is_empty());
+    let kvs_plan = if target.has_instances() || has_groups { EXTENDED_FORMAT } else { FORMAT };
     let mut content = serde_json::to_vec(&PlanFile { kvs_plan, basis, target })?;
     content.push(b'\n');
     draft::replace(path, &content, PRIVATE, Survives::OldOrNew)
@@ -119,7 +120,7 @@ pub(super) fn read(path: &Path) -> Result<PlanFile, Failure> {
     };
     let content = fs::read(path).map_err(|error| unusable(&error))?;
     let file: PlanFile = serde_json::from_slice(&content).map_err(|error| unusable(&error))?;
-    if ![FORMAT, FORMAT_WITH_INSTANCES].contains(&file.kvs_plan)
+    if ![FORMAT, EXTENDED_FORMAT].contains(&file.kvs_plan)
         || file.basis.fingerprints.len() != file.target.stages.len()
     {
         return Err(unusable(&"it has another format"));

@@ -5,6 +5,7 @@ use kvs_config::Duration;
 use kvs_system::text::escaped;
 use serde::Serialize;
 use serde_json::value::RawValue;
+use uuid::Uuid;
 
 use super::access::masked_plan;
 use super::changes::{KeyChange, Totals, entry, name};
@@ -29,6 +30,14 @@ enum Setting<'a> {
         key: &'a str,
         old: Mode,
         new: Mode,
+        adds_readers: bool,
+    },
+    Group {
+        prefix: &'a str,
+        key: &'a str,
+        /// The caller may not be able to look up its name.
+        old: Option<Uuid>,
+        new: &'a str,
         adds_readers: bool,
     },
     Retention {
@@ -98,18 +107,24 @@ fn settings<'a>(plan: &Plan<'a>, reveal: Reveal) -> Vec<Setting<'a>> {
             .map(|old| difference::between("", &value(old), &value(change.after), reveal));
         Setting::Schema { prefix, pattern: change.pattern, difference }
     });
-    let modes = plan.modes.iter().map(|change| Setting::Mode {
-        prefix,
-        key: change.key,
-        old: Mode(change.before.mode),
-        new: Mode(change.after),
-        adds_readers: change.adds_readers(),
+    let modes =
+        plan.modes.iter().filter(|change| change.changes_mode()).map(|change| Setting::Mode {
+            prefix,
+            key: change.key,
+            old: Mode(change.before.mode),
+            new: Mode(change.after),
+            adds_readers: change.adds_readers(),
+        });
+    let groups = plan.modes.iter().filter_map(|change| {
+        let old = change.before.group.filter(|_| change.replaces_group());
+        let (key, adds_readers) = (change.key, change.adds_readers());
+        Some(Setting::Group { prefix, key, old, new: change.group?.name, adds_readers })
     });
     let retention = plan.retention.map(|RetentionChange { before, after, .. }| {
         Setting::Retention { prefix, old: before, new: after }
     });
     let record = plan.adopts_drift().then_some(Setting::Record { prefix });
-    schemas.chain(modes).chain(retention).chain(record).collect()
+    schemas.chain(modes).chain(groups).chain(retention).chain(record).collect()
 }
 
 impl Setting<'_> {
@@ -122,10 +137,14 @@ impl Setting<'_> {
                 entry(action, &format!("(schema of {})", name(prefix, pattern)), details)
             }
             Self::Mode { prefix, key, old, new, adds_readers } => {
-                let effect =
-                    if *adds_readers { ": more users can read it and its history" } else { "" };
-                let details = vec![format!("{} -> {}{effect}", old.0, new.0)];
+                let details = vec![format!("{} -> {}{}", old.0, new.0, effect(*adds_readers))];
                 entry(Change, &format!("(mode of {})", name(prefix, key)), details)
+            }
+            Self::Group { prefix, key, old, new, adds_readers } => {
+                let (action, old) =
+                    old.map_or((Create, String::new()), |id| (Change, format!("{id} -> ")));
+                let details = vec![format!("{old}{}{}", escaped(new), effect(*adds_readers))];
+                entry(action, &format!("(group of {})", name(prefix, key)), details)
             }
             Self::Record { .. } => entry(
                 Change,
@@ -145,4 +164,8 @@ impl Setting<'_> {
             }
         }
     }
+}
+
+const fn effect(adds_readers: bool) -> &'static str {
+    if adds_readers { ": more users can read it and its history" } else { "" }
 }

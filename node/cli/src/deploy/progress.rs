@@ -68,6 +68,13 @@ pub(super) enum Event<'a> {
         id: &'a str,
     },
     NotStarted,
+    /// The rollback or undo with this id keeps its bad values out.
+    Held {
+        id: &'a str,
+    },
+    HoldEnded {
+        id: &'a str,
+    },
 }
 
 impl<'a> Event<'a> {
@@ -133,6 +140,10 @@ impl fmt::Display for Event<'_> {
             }
             Self::Undone { id, by } => write!(f, "{id} undone by {by}"),
             Self::NotUndone { id } => write!(f, "{id} was not undone"),
+            Self::Held { id } => {
+                write!(f, "{id} holds until the files are corrected, or you lift it")
+            }
+            Self::HoldEnded { id } => write!(f, "the hold of {id} has ended"),
             Self::NotStarted => f.write_str("not started"),
         }
     }

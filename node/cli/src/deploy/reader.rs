@@ -4,11 +4,10 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use kvs_client::{JSON_CONTENT_TYPE, Value};
-use kvs_formats::diagnostic::Diagnostic;
-use kvs_formats::import::Syntax;
+use kvs_formats::diagnostic::{Diagnostic, Remedy};
+use kvs_formats::import::{Part, Selection, Syntax};
 use kvs_schema::Schema;
 use kvs_system::text;
 use serde_json::value::RawValue;
@@ -16,11 +15,11 @@ use serde_json::value::RawValue;
 use super::layers::{self, Values};
 use super::manifest::{self, LayerEntry, Manifest, StageEntry};
 use super::target::{FileValue, Source, Stage, below};
-use super::{review, violations};
+use super::{document, overrides, review, violations};
 use crate::fault::Fault;
 use crate::import::boundary::Boundary;
 use crate::import::folder::{
-    self, Layer, Limits, Naming, Patterns, ReadOptions, Request, SourceFile,
+    self, Context, Layer, Limits, Loaded, Naming, Patterns, ReadOptions, Request,
 };
 
 /// A prefix may be larger than one deployment can change. More than this is rather a wrong path.
@@ -32,7 +31,10 @@ pub(super) struct Reader<'a> {
     root: &'a Path,
     manifest: &'a Manifest,
     options: ReadOptions,
+    /// What all layers share.
+    context: Context,
     schemas: BTreeMap<&'a str, Box<RawValue>>,
+    document_schemas: BTreeMap<&'a Path, Schema>,
     /// The manifest and the files of its schemas.
     excluded: Vec<PathBuf>,
     /// Stages share folders, so their notes repeat.
@@ -44,6 +46,7 @@ impl<'a> Reader<'a> {
         root: &'a Path,
         manifest: &'a Manifest,
         options: ReadOptions,
+        is_secret: bool,
     ) -> Result<Self, Fault> {
         // The error of a schema is only a text, so the remedy takes another way.
         let remedy = Cell::new(None);
@@ -53,35 +56,41 @@ impl<'a> Reader<'a> {
                 io::Error::other(outside.cause)
             })
         };
-        let (mut schemas, mut excluded) = (BTreeMap::new(), vec![root.join(manifest::NAME)]);
-        for (pattern, file) in &manifest.schemas {
+        let mut excluded = vec![root.join(manifest::NAME)];
+        let mut load = |file: &Path| {
             let file = root.join(file);
-            let (schema, files) = kvs_schema::bundle_with_files(&file, &admit)
+            let (json, files) = kvs_schema::bundle_with_files(&file, &admit)
                 .map_err(|error| Diagnostic::new(error.to_string()).with_remedy(remedy.take()))?;
-            Schema::compile(schema.get().as_bytes())
+            let schema = Schema::compile(json.get().as_bytes())
                 .map_err(|error| Fault::new(format!("{}: {error}", file.display())))?;
-            schemas.insert(pattern.as_str(), schema);
             excluded.extend(files);
+            Ok::<_, Fault>((json, schema))
+        };
+        let (mut schemas, mut document_schemas) = (BTreeMap::new(), BTreeMap::new());
+        for (pattern, file) in &manifest.schemas {
+            schemas.insert(pattern.as_str(), load(file)?.0);
         }
-        Ok(Self { root, manifest, options, schemas, excluded, notes: BTreeSet::new() })
+        // The files of stages that are not selected are no values either.
+        let of_stages = manifest.stages.iter().flat_map(|stage| &stage.document_schema);
+        for file in manifest.document_schema.iter().chain(of_stages) {
+            document_schemas.insert(file.as_path(), load(file)?.1);
+        }
+        Ok(Self {
+            root,
+            manifest,
+            options,
+            context: Context { references: manifest.references, is_secret, ..Context::default() },
+            schemas,
+            document_schemas,
+            excluded,
+            notes: BTreeSet::new(),
+        })
     }
 
     pub(super) fn stage(
         &mut self,
-        StageEntry { name, prefix, from, instances }: &StageEntry,
+        StageEntry { name, prefix, from, instances, groups, document_schema }: &StageEntry,
     ) -> Result<Stage, Fault> {
-        let mut skipped = Vec::new();
-        let layers = from
-            .iter()
-            .enumerate()
-            .map(|layer| self.layer(prefix, layer, &mut skipped))
-            .collect::<Result<Vec<_>, _>>()?;
-        let values = if self.manifest.merges {
-            self.note_unmerged(from, &layers);
-            layers::merging(layers, self.options.split).map_err(Fault::new)?
-        } else {
-            layers::replacing(layers, &mut self.notes)
-        };
         let twins = self
             .manifest
             .stages
@@ -92,8 +101,13 @@ impl<'a> Reader<'a> {
             twins: twins.filter_map(|other| other.name.clone()).collect(),
             prefix: prefix.clone(),
             instances: instances.clone(),
-            values,
-            skipped,
+            groups: self
+                .manifest
+                .groups
+                .iter()
+                .chain(groups)
+                .map(|(name, group)| (below(prefix, name), group.clone()))
+                .collect(),
             schemas: self
                 .schemas
                 .iter()
@@ -105,7 +119,9 @@ impl<'a> Reader<'a> {
                 .iter()
                 .map(|(name, mode)| (below(prefix, name), *mode))
                 .collect(),
+            ..Stage::default()
         };
+        stage.values = self.values(from, &mut stage)?;
         if self.options.split {
             self.notes.extend(layers::unsplit_maps(&stage.values).map(Diagnostic::new));
             review::refuse(
@@ -113,12 +129,37 @@ impl<'a> Reader<'a> {
                 "Correct the files.",
             )?;
         }
+        let file = document_schema.as_ref().or(self.manifest.document_schema.as_ref());
+        if let Some((file, schema)) =
+            file.and_then(|it| self.document_schemas.get_key_value(it.as_path()))
+        {
+            review::refuse(document::violations(&stage, schema, file), "Correct the files.")?;
+        }
         Ok(stage)
     }
 
+    /// Combines the layers. The stage learns which of their files give no values, or no readable ones.
+    fn values(&mut self, from: &[LayerEntry], stage: &mut Stage) -> Result<Values, Fault> {
+        let (mut entries, mut layers) = (Vec::new(), Vec::new());
+        for entry in from {
+            for (part, files) in self.load(&stage.prefix, entry)? {
+                layers.push(self.layer(stage, (layers.len(), entry, part.as_ref()), files)?);
+                entries.push(entry);
+            }
+        }
+        let (refusals, notices) = overrides::find(&layers, self.manifest.merges);
+        self.notes.extend(notices);
+        review::refuse(refusals, "Correct the files.")?;
+        if !self.manifest.merges {
+            return Ok(layers::replacing(layers, &mut self.notes));
+        }
+        self.note_unmerged(&entries, &layers);
+        layers::merging(layers, self.options.split).map_err(Fault::new)
+    }
+
     /// Helm merges `values.yaml` and `values-prod.yaml`, which have different keys here.
-    fn note_unmerged(&mut self, from: &[LayerEntry], layers: &[Values]) {
-        for (LayerEntry { path, alias }, values) in from.iter().zip(layers).skip(1) {
+    fn note_unmerged(&mut self, from: &[&LayerEntry], layers: &[Values]) {
+        for (LayerEntry { path, alias, .. }, values) in from.iter().zip(layers).skip(1) {
             if let Some(key) = values.values().next().and_then(FileValue::document)
                 && alias.is_none()
                 && self.root.join(path).is_file()
@@ -132,19 +173,18 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn layer(
+    /// The files of an entry. Each part that it selects is a layer of its own.
+    fn load(
         &mut self,
         prefix: &str,
-        (index, entry): (usize, &LayerEntry),
-        skipped: &mut Vec<Arc<SourceFile>>,
-    ) -> Result<Values, Fault> {
+        entry: &LayerEntry,
+    ) -> Result<Vec<(Option<Part>, Loaded)>, Fault> {
         let path = path_of(self.root, &entry.path);
         if path != self.root {
             admit(self.root, &self.options, &path)
                 .map_err(|outside| outside.in_file(path.to_string_lossy()))?;
         }
-        let is_folder = self.root.is_dir();
-        let is_member = is_folder && path.is_file();
+        let is_member = self.root.is_dir() && path.is_file();
         let request = Request {
             path: &path,
             prefix,
@@ -156,9 +196,38 @@ impl<'a> Reader<'a> {
             excluded: &self.excluded,
             layer: &self.rules(entry, is_member),
         };
-        let files = folder::load(request, is_member)?;
-        skipped.extend(files.skipped);
+        let context = |part| Context { is_member, part, ..self.context.clone() };
+        let selection = match &entry.select[..] {
+            [] => None,
+            _ if path.is_dir() => {
+                let cause = Diagnostic::new("`select` needs a file, and this is a folder");
+                return Err(cause.in_file(path.to_string_lossy()).into());
+            }
+            names => folder::select(request, context(None), names)?,
+        };
+        let Some(Selection { parts, notices }) = selection else {
+            return Ok(vec![(None, folder::load(request, context(None))?)]);
+        };
+        self.notes.extend(notices);
+        let load =
+            |part: Part| Ok((Some(part.clone()), folder::load(request, context(Some(part)))?));
+        parts.into_iter().map(load).collect()
+    }
+
+    fn layer(
+        &mut self,
+        stage: &mut Stage,
+        (index, entry, part): (usize, &LayerEntry, Option<&Part>),
+        files: Loaded,
+    ) -> Result<Values, Fault> {
         files.values.values().try_for_each(|value| refuse_manifest(&value.file.path))?;
+        let (prefix, is_folder) = (&stage.prefix, self.root.is_dir());
+        let above = below(prefix, entry.alias.as_deref().unwrap_or_default());
+        let path = |name| path_of(self.root, &entry.path).join(name).to_string_lossy().into_owned();
+        stage.left_out.extend(files.left_out.iter().map(|name| (below(&above, name), path(name))));
+        stage.skipped.extend(files.skipped);
+        let undecrypted = files.notes.iter().filter(|note| note.remedy == Some(Remedy::Decrypt));
+        stage.undecrypted.extend(undecrypted.filter_map(|note| note.place.file.clone()));
         self.notes.extend(files.notes);
         // In a single file, such as an export, a text has the line endings that were meant.
         let converts = |value: &Value| {
@@ -173,7 +242,7 @@ impl<'a> Reader<'a> {
                 FileValue {
                     file: file.path.clone(),
                     value: converted.unwrap_or(value),
-                    sources: vec![Source { file, line, layer: index }],
+                    sources: vec![Source { file, line, layer: index, part: part.cloned() }],
                 },
             )
         };
@@ -181,7 +250,7 @@ impl<'a> Reader<'a> {
     }
 
     /// A layer is read even if a pattern ignores it, so that it can lie within another one.
-    fn rules(&self, LayerEntry { path, alias }: &LayerEntry, is_file: bool) -> Layer {
+    fn rules(&self, LayerEntry { path, alias, .. }: &LayerEntry, is_file: bool) -> Layer {
         Layer {
             folder: path.parent().filter(|_| is_file).unwrap_or(path).to_owned(),
             ignored: if is_file { Patterns::default() } else { self.manifest.ignored.clone() },

@@ -9,13 +9,14 @@ use kvs_system::text::escaped;
 use super::access::masked;
 use super::changes::RevealOptions;
 use super::delivery::WaitOptions;
+use super::progress::Event;
 use super::reporter::Reporter;
 use super::revert::Revert;
 use super::target::parse_prefix;
 use super::writer::Writer;
 use super::{git, lookup, status};
 use crate::remote::Remote;
-use crate::{CommandResult, format, output, terminal};
+use crate::{CommandResult, Failure, format, output, terminal};
 
 /// List, inspect and undo deployments.
 ///
@@ -26,7 +27,8 @@ Examples:
   kvs deployment list shop
   kvs deployment status shop --wait
   kvs deployment show shop d-7f3a
-  kvs deployment undo shop")]
+  kvs deployment undo shop --hold
+  kvs deployment lift shop")]
 pub struct Deployments {
     #[command(subcommand)]
     action: Action,
@@ -55,6 +57,7 @@ enum Action {
         selection: Selection,
     },
     Undo(Undo),
+    Lift(Lift),
     Release(Release),
 }
 
@@ -78,7 +81,7 @@ struct Selection {
     #[arg(value_parser = parse_prefix)]
     prefix: String,
 
-    /// Id of the deployment [default: the current one]
+    /// Id of the deployment [default: the current one, or for an undo the last change]
     id: Option<String>,
 
     #[command(flatten)]
@@ -88,9 +91,14 @@ struct Selection {
 /// Revert the changes of a deployment, as a new deployment
 ///
 /// Shows the differences and asks. Writes nothing if one of its keys has changed since; `kvs rollback --to` also replaces
-/// such keys. Its schemas are undone too, but modes and retention periods stay as they are.
+/// such keys. Its schemas are undone too, but modes and retention periods stay as they are. Without an id, it takes
+/// the last deployment that has changed something.
 #[derive(Debug, Args)]
 struct Undo {
+    /// Refuse applies that bring the undone values back, until the files no longer have them
+    #[arg(long)]
+    hold: bool,
+
     /// Reason, for the list of deployments
     #[arg(long, short)]
     message: Option<String>,
@@ -111,6 +119,20 @@ struct Undo {
 
     #[command(flatten)]
     selection: Selection,
+}
+
+/// End the hold of a rollback or an undo, so that the next apply can bring its values back
+#[derive(Debug, Args)]
+struct Lift {
+    /// Prefix that has the hold
+    #[arg(value_parser = parse_prefix)]
+    prefix: String,
+
+    /// Id of the rollback or undo [default: all that have a hold]
+    id: Option<String>,
+
+    #[command(flatten)]
+    remote: Remote,
 }
 
 /// Stop managing a prefix with deployments, so that prefixes above or below it can have them
@@ -134,6 +156,7 @@ impl Deployments {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         match self.action {
             Action::List(list) => list.run(environment).await,
+            Action::Lift(lift) => lift.run(environment).await,
             Action::Release(release) => release.run(environment).await,
             Action::Status { wait, selection } => {
                 let reporting = async |writer: Writer<'_>, found: &Deployment| {
@@ -147,17 +170,15 @@ impl Deployments {
                 };
                 selection.with(environment, WaitOptions::NONE, showing).await
             }
-            Action::Undo(Undo { message, dry_run, yes, reveal, wait, selection }) => {
+            Action::Undo(Undo { hold, message, dry_run, yes, reveal, wait, selection }) => {
                 let undoing = async |writer: Writer<'_>, found: &Deployment| {
-                    Revert {
-                        writer,
-                        reveal: reveal.reveal(),
-                        message: message.as_deref(),
-                        dry_run,
-                        yes,
+                    let (reveal, message) = (reveal.reveal(), message.as_deref());
+                    let revert = Revert { writer, reveal, message, dry_run, yes, hold };
+                    if selection.id.is_some() {
+                        revert.undo(found).await
+                    } else {
+                        revert.undo_last(found).await
                     }
-                    .undo(found)
-                    .await
                 };
                 selection.with(environment, wait, undoing).await
             }
@@ -191,6 +212,7 @@ impl List {
         output::list(&found, self.remote.json, heading, |deployment| {
             let commit = format::or_dash(deployment.commit.as_deref().map(git::short));
             let Deployment { id, prefix, timestamp, message, state: found, .. } = deployment;
+            let held = if deployment.held { ",held" } else { "" };
             let subject = message.lines().next().unwrap_or_default();
             let cells: [&str; 7] = [
                 id,
@@ -198,13 +220,37 @@ impl List {
                 &format::time(*timestamp),
                 &author(deployment),
                 &commit,
-                state(*found),
+                &format!("{}{held}", state(*found)),
                 subject,
             ];
             cells.map(|cell| escaped(cell).to_string())
         })?;
         if has_more {
             output::notice("there are earlier deployments; a higher --limit lists them");
+        }
+        Ok(())
+    }
+}
+
+impl Lift {
+    async fn run(self, environment: &Environment) -> CommandResult {
+        let (client, prefix) = (&self.remote.fixed_client(environment).await?, &self.prefix);
+        let reporter = &Reporter::of_command(&self.remote);
+        let writer = Writer { client, reporter, options: WaitOptions::NONE };
+        // A hold outlasts its entry in the list, so an id that is not found there may still be right.
+        let found = match &self.id {
+            Some(id) => writer.search(prefix, id).await?.map(|found| found.id),
+            None => None,
+        };
+        let id = found.or(self.id);
+        let lifted = client.full().lift_holds(prefix, id.as_deref()).await?;
+        if lifted.is_empty() {
+            let of = id.map(|id| format!(" of {id}")).unwrap_or_default();
+            let list = writer.command("list", prefix);
+            return Err(Failure::new(format!("{prefix} has no hold{of}; see: {list}")));
+        }
+        for hold in &lifted {
+            writer.report(prefix, &Event::HoldEnded { id: &hold.id });
         }
         Ok(())
     }
@@ -267,6 +313,15 @@ fn print_record(deployment: &Deployment) -> CommandResult {
         ("message", Some(deployment.message.clone()).filter(|message| !message.is_empty())),
         ("undoes", deployment.undoes.clone()),
         ("restores", deployment.restores.clone()),
+        ("hold", deployment.held.then(|| "keeps the bad values out".to_owned())),
+        (
+            "reverses",
+            deployment
+                .intent
+                .as_ref()
+                .map(|it| it.reverses.join(", "))
+                .filter(|ids| !ids.is_empty()),
+        ),
         ("schemas", Some(deployment.schemas().join(", ")).filter(|patterns| !patterns.is_empty())),
         ("keys", Some(format!("{created} created, {changed} changed, {deleted} deleted"))),
     ];

@@ -1,15 +1,20 @@
 //! The reasons against a plan that follow from what was read. A caller who may only read can find all of them.
 
 use clap::Args;
-use kvs_client::full::{DeploymentKind, DeploymentLimits, VERSION_BYTES};
-use kvs_client::{ErrorCode, JSON_CONTENT_TYPE, MAX_ATOMIC_BYTES, MAX_ATOMIC_KEYS, RefusedChange};
+use kvs_client::full::{DeploymentKind, DeploymentLimits, MAX_NAME_BYTES};
+use kvs_client::{
+    ErrorCode, JSON_CONTENT_TYPE, MAX_ATOMIC_BYTES, MAX_ATOMIC_KEYS, RefusedChange, Value,
+};
 use kvs_formats::diagnostic::{Diagnostic, Remedy};
+use kvs_formats::export::VERBATIM_LIST;
+use kvs_formats::import::sops::is_ciphertext;
+use kvs_types::json::JsonError;
 use kvs_types::{Key, Right};
 
 use super::delivery::unreachable_sites;
-use super::plan::Plan;
+use super::plan::{Change, Plan};
 use super::state::Caller;
-use super::target::{FileValue, name_below};
+use super::target::FileValue;
 use super::writer::new_id;
 use crate::format::{counted, shell_word};
 
@@ -39,7 +44,7 @@ pub(super) struct Allowed {
 #[derive(Clone, Copy, Debug, Args)]
 #[command(about = None, long_about = None, next_help_heading = "Safeguards")]
 pub(super) struct AllowedAccess {
-    /// Accept modes by which more users can read existing keys and their history
+    /// Accept modes and groups by which more users can read existing keys and their history
     #[arg(long = "allow-wider-access")]
     pub(super) wider: bool,
 }
@@ -64,7 +69,51 @@ pub(super) fn of_prefix(plan: &Plan<'_>, allowed: Allowed, shows_plan: bool) -> 
     let deleted = deleted_keys(plan).filter(|_| deletes.is_some() && !shows_plan);
     let sites = sites(plan).filter(|_| !allowed.unreachable_sites);
     let causes = nested.chain([other_stage(plan), hidden, size(plan)].into_iter().flatten());
-    causes.map(Diagnostic::new).chain([deletes, deleted, sites].into_iter().flatten()).collect()
+    let others = [deletes, deleted, sites].into_iter().flatten();
+    let of_files = left_out(plan).chain(undecrypted(plan, shows_plan));
+    causes.map(Diagnostic::new).chain(others).chain(of_files).collect()
+}
+
+/// The keys that would be deleted although they have a file, as in the export of an earlier release.
+fn left_out<'a>(plan: &'a Plan<'_>) -> impl Iterator<Item = Diagnostic> + 'a {
+    plan.changes.iter().filter(|change| change.after.is_none()).filter_map(|change| {
+        let key = change.key;
+        let mut above = key.match_indices('/').map(|(end, _)| &key[..end]).chain([key]);
+        let file = above.find_map(|above| plan.stage.left_out.get(above))?;
+        let cause = format!(
+            "it is left out, so {key} would be deleted; to keep the key, list the file in {VERBATIM_LIST}, and otherwise \
+             remove or ignore the file"
+        );
+        Some(Diagnostic::new(cause).in_file(file))
+    })
+}
+
+/// Programs can decrypt a whole file themselves, so only its first appearance shows that a step of the pipeline is missing.
+fn undecrypted<'a>(plan: &'a Plan<'_>, shows_plan: bool) -> impl Iterator<Item = Diagnostic> + 'a {
+    plan.changes.iter().filter_map(move |change| {
+        let file = plan.stage.undecrypted.get(&plan.stage.values.get(change.key)?.file)?;
+        let is_meant = change.before.map_or(shows_plan, |item| has_ciphertext(&item.value));
+        let cause = format!(
+            "it is encrypted with SOPS, and {} would get its ciphertext, which only `read.verbatim` allows",
+            change.key
+        );
+        (!is_meant).then(|| Diagnostic::new(cause).in_file(file).with_remedy(Remedy::Decrypt))
+    })
+}
+
+fn has_ciphertext(value: &Value) -> bool {
+    str::from_utf8(value.as_bytes()).is_ok_and(is_ciphertext)
+}
+
+/// The deletes, except those of the metadata that SOPS adds to a file. Earlier releases made keys of it, which a repair removes.
+fn counted_deletes(plan: &Plan<'_>) -> usize {
+    let deletes = || plan.changes.iter().filter(|change| change.after.is_none());
+    let is_metadata = |change: &&Change<'_>| {
+        change.key.split('/').any(|name| name == "sops" || name.starts_with("sops_"))
+    };
+    let mut metadata = deletes().filter(is_metadata).filter_map(|change| change.before);
+    let is_repair = metadata.any(|item| has_ciphertext(&item.value));
+    deletes().filter(|change| !(is_repair && is_metadata(change))).count()
 }
 
 /// Only the address tells the stores of such stages apart, so a wrong one would give production the values of a test.
@@ -78,7 +127,7 @@ fn other_stage(plan: &Plan<'_>) -> Option<String> {
 
 pub(super) fn mass_delete(plan: &Plan<'_>) -> Option<Diagnostic> {
     let (prefix, all) = (plan.prefix(), plan.state.values.len() + plan.state.skipped);
-    let deleted = plan.changes.iter().filter(|change| change.after.is_none()).count();
+    let deleted = counted_deletes(plan);
     let cause = if plan.stage.values.is_empty() && plan.stage.skipped.is_empty() {
         format!("there is no file with a value for {prefix}")
     } else {
@@ -95,7 +144,7 @@ fn deleted_keys(plan: &Plan<'_>) -> Option<Diagnostic> {
         .then(|| format!("the keys without a file include {}", keys.join(", ")).into())
 }
 
-fn size(plan: &Plan<'_>) -> Option<String> {
+pub(super) fn size(plan: &Plan<'_>) -> Option<String> {
     let (prefix, keys) = (plan.prefix(), plan.changes.len());
     let sizes = plan
         .changes
@@ -121,9 +170,9 @@ fn sites(plan: &Plan<'_>) -> Option<Diagnostic> {
     Some(Diagnostic::new(cause).with_remedy(remedy))
 }
 
-/// What the settings of the node refuse.
-pub(super) fn of_limits(plan: &Plan<'_>) -> Vec<String> {
-    let Some(DeploymentLimits { value_size, json_depth, batch_items, batch_size, history }) =
+/// What the settings of the node refuse. `whose` precedes the name of a setting.
+pub(super) fn of_limits(plan: &Plan<'_>, whose: &str) -> Vec<String> {
+    let Some(DeploymentLimits { value_size, json_depth, batch_items, batch_size, history, .. }) =
         plan.state.accepts
     else {
         return Vec::new();
@@ -133,20 +182,42 @@ pub(super) fn of_limits(plan: &Plan<'_>) -> Vec<String> {
         let FileValue { file, value, .. } = plan.stage.values.get(change.key)?;
         let (key, size) = (change.key, value.as_bytes().len());
         if size > value_size {
-            return Some(format!("file {file}: {key} has {size} bytes, and the node's limits.value_size is {value_size}"));
+            return Some(format!(
+                "file {file}: {key} has {size} bytes, and {whose} limits.value_size is {value_size}"
+            ));
         }
         let json = Some(value).filter(|value| value.content_type() == JSON_CONTENT_TYPE)?;
-        kvs_types::json::check(json.as_bytes(), json_depth).err().map(|error| format!("file {file}: {key}: {error}"))
+        Some(match kvs_types::json::check(json.as_bytes(), json_depth).err()? {
+            error @ JsonError::TooDeep { .. } => {
+                format!("file {file}: {key}: {error}, which is {whose} limits.json_depth")
+            }
+            error => format!("file {file}: {key}: {error}"),
+        })
     });
-    let items = (batch_items < keys && keys <= MAX_ATOMIC_KEYS)
-        .then(|| format!("this changes {keys} keys of {prefix}, and the node's limits.batch_items is {batch_items}"));
+    let items = (batch_items < keys && keys <= MAX_ATOMIC_KEYS).then(|| {
+        format!(
+            "this changes {keys} keys of {prefix}, and {whose} limits.batch_items is {batch_items}"
+        )
+    });
     let retention = plan.retention.filter(|change| !change.is_default && !history).map(|_| {
         format!("the node keeps no history, so {prefix} cannot have a retention period; write `retention: unchanged`")
     });
     let bytes = serde_json::to_vec(&plan.request(new_id('d'), DeploymentKind::Apply))
         .map_or(0, |body| body.len());
-    let request = (bytes > batch_size && size(plan).is_none()).then(|| format!("the request for {prefix} has {bytes} bytes, and the node's limits.batch_size is {batch_size}"));
+    let request = (bytes > batch_size && size(plan).is_none()).then(|| format!("the request for {prefix} has {bytes} bytes, and {whose} limits.batch_size is {batch_size}"));
     values.chain(items).chain(request).chain(retention).collect()
+}
+
+/// The names of a manifest that no node accepts.
+pub(super) fn of_names(plan: &Plan<'_>) -> Vec<String> {
+    let (stage, prefix) = (plan.stage, plan.prefix());
+    let name = stage.name.as_ref().filter(|name| name.len() > MAX_NAME_BYTES);
+    let name = name
+        .map(|_| format!("the name of the stage {prefix} has more than {MAX_NAME_BYTES} bytes"));
+    // Each was valid without its prefix.
+    let keys = stage.schemas.keys().chain(stage.modes.keys());
+    let keys = keys.filter_map(|key| Some(format!("{key}: {}", Key::client(key).err()?)));
+    keys.chain(name).collect()
 }
 
 /// A change that needs more acknowledgements than the node can get now.
@@ -159,29 +230,6 @@ pub(super) fn of_acks(plan: &Plan<'_>) -> Option<String> {
             .as_ref()?;
         Some(format!("{}: {refusal}", change.key))
     })
-}
-
-/// The quotas that certainly refuse the changes. Only the node knows how far it can compress their values.
-pub(super) fn of_quotas(plan: &Plan<'_>) -> Vec<String> {
-    let refusals = plan.state.quotas.iter().filter_map(|quota| {
-        let changes =
-            || plan.changes.iter().filter(|change| name_below(&quota.prefix, change.key).is_some());
-        let [created, deleted] = [
-            changes().filter(|it| it.before.is_none()).count(),
-            changes().filter(|it| it.after.is_none()).count(),
-        ];
-        let keys = (quota.keys + created as u64).saturating_sub(deleted as u64);
-        let bytes: usize =
-            changes().filter(|it| it.after.is_some()).map(|it| VERSION_BYTES + it.key.len()).sum();
-        let of_keys = quota.max_keys.filter(|most| created > 0 && !plan.is_partial && keys > *most);
-        let of_bytes =
-            quota.max_bytes.filter(|most| bytes > 0 && quota.bytes + bytes as u64 > *most);
-        let state = of_keys.map(|most| format!("has {} of {most} keys", quota.keys));
-        let state =
-            state.or(of_bytes.map(|most| format!("takes {} of {most} bytes", quota.bytes)))?;
-        Some(format!("this would exceed a quota: {} {state}", crate::format::prefix(&quota.prefix)))
-    });
-    refusals.collect()
 }
 
 /// A node that would keep the values waiting for narrower modes.

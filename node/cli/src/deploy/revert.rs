@@ -1,6 +1,6 @@
 //! `kvs rollback --to DEPLOYMENT` and `kvs deployment undo`. The node computes and writes both, as it does for the console.
 
-use kvs_client::full::{Deployment, DeploymentRequest};
+use kvs_client::full::{Deployment, DeploymentKind, DeploymentRequest};
 use kvs_client::{DeploymentState, ErrorCode};
 use kvs_system::text::escaped;
 
@@ -8,10 +8,11 @@ use super::changes::{KeyChange, Totals};
 use super::delivery::unreachable_sites;
 use super::progress::Event;
 use super::stage::undo_request;
-use super::writer::{Writer, new_id};
-use super::{access, older_nodes, refusals, review};
+use super::writer::{Writer, command_line, new_id};
+use super::{access, lookup, older_nodes, outlook, refusals, review};
 use crate::difference::Reveal;
 use crate::fault::Fault;
+use crate::format::shell_word;
 use crate::{CommandResult, Failure, output, terminal};
 
 #[derive(Debug)]
@@ -21,6 +22,7 @@ pub(crate) struct Revert<'a> {
     pub(crate) message: Option<&'a str>,
     pub(crate) dry_run: bool,
     pub(crate) yes: bool,
+    pub(crate) hold: bool,
 }
 
 impl Revert<'_> {
@@ -33,18 +35,68 @@ impl Revert<'_> {
         {
             output::notice(format_args!("the values of {id} have not passed their check"));
         }
-        let message = format!("Roll back to {id}");
-        let request = DeploymentRequest {
-            id: new_id('d'),
-            message,
-            restore: Some(id.clone()),
-            ..DeploymentRequest::default()
-        };
+        let request = restore_request(id, format!("Roll back to {id}"));
         self.run(target, request, &format!("Roll {} back to {id}?", escaped(prefix))).await
+    }
+
+    /// Undoes the last change of a prefix. A second undo takes the first one back, as it always has, but not silently, and not
+    /// past a hold. With a hold of its own, it is what a person runs who has forgotten that at first.
+    pub(super) async fn undo_last(&self, current: &Deployment) -> CommandResult {
+        let last = self.writer.last_change(current).await?;
+        let Deployment { prefix, id, .. } = &last;
+        if matches!(last.kind(), DeploymentKind::Undo | DeploymentKind::Rollback) {
+            if self.hold {
+                return self.hold_earlier(prefix).await;
+            }
+            let reason = format!(
+                "the last change, {id}, is itself an undo or a rollback, so undoing it brings back what it has taken out"
+            );
+            if self
+                .writer
+                .client
+                .full()
+                .delivery(prefix, None, true)
+                .await?
+                .holds()
+                .next()
+                .is_some()
+            {
+                let undo = self.writer.command("undo", prefix);
+                return Err(Failure::new(format!(
+                    "{reason}, despite a hold; if you mean that, run: {undo} {id}"
+                )));
+            }
+            let list = self.writer.command("list", prefix);
+            output::notice(format_args!("{reason}; to go further back, give an id from: {list}"));
+        } else if last.id != current.id {
+            output::notice(format_args!("{} has changed nothing, so this undoes {id}", current.id));
+        }
+        self.undo(&last).await
+    }
+
+    /// Adds a hold to the undos and rollbacks since the last apply, by a rollback that changes nothing.
+    async fn hold_earlier(&self, prefix: &str) -> CommandResult {
+        let now = self.writer.client.full().delivery(prefix, None, true).await?;
+        let current = self.writer.find(prefix, None).await?;
+        let id = &current.id;
+        if now.drifted == Some(true) {
+            return Err(Failure::new(format!(
+                "that is undone already, and keys of {prefix} were written directly; to take those writes back too, and \
+                 hold, run: kvs rollback {} --to {id} --hold{}",
+                shell_word(prefix),
+                self.writer.reporter.options
+            )));
+        }
+        output::notice("that is undone already, so this only adds the hold");
+        let request = restore_request(id, format!("Hold the values of {id}"));
+        self.run(&current, request, &format!("Hold the values of {}?", escaped(prefix))).await
     }
 
     /// Reverts only the changes of the deployment.
     pub(super) async fn undo(&self, deployment: &Deployment) -> CommandResult {
+        if self.hold && deployment.state == DeploymentState::Undone {
+            return self.hold_earlier(&deployment.prefix).await;
+        }
         for pattern in deployment.schemas() {
             output::notice(format_args!("this also undoes the change of the schema of {pattern}"));
         }
@@ -60,7 +112,11 @@ impl Revert<'_> {
     ) -> CommandResult {
         let (client, prefix) = (self.writer.client, &subject.prefix);
         let now = client.full().delivery(prefix, None, true).await?;
-        request.previous = now.current;
+        if self.hold {
+            outlook::check_hold(&now)?;
+        }
+        (request.previous, request.hold) = (now.current.clone(), self.hold);
+        request.writer = now.records_writers().then(command_line);
         request.message = self.message.map_or(request.message, str::to_owned);
         let preview = client.full().preview_deployment(prefix, &request).await;
         let preview = preview.map_err(|error| Failure::for_key(prefix, error))?;
@@ -77,11 +133,18 @@ impl Revert<'_> {
             preview.refusals.iter().map(refusals::describe).collect::<Vec<_>>(),
             &format!("Nothing was changed.{advice}"),
         )?;
+        if !self.hold
+            && let Ok(Some(last)) = lookup::last_apply(client, prefix).await
+            && departs_from(&last, subject, &request)
+        {
+            outlook::note_overwriter(&last, &now);
+        }
         if self.dry_run {
             return Ok(());
         }
-        // An undo is recorded even so, since it ends a check, and so is a rollback that ends drift.
-        if preview.changes.is_empty() && request.undo.is_none() && now.drifted != Some(true) {
+        // An undo is recorded even so, since it ends a check, and so is a rollback that ends drift or holds.
+        let is_recorded = request.undo.is_some() || self.hold || now.drifted == Some(true);
+        if preview.changes.is_empty() && !is_recorded {
             return self.wait(now.deployment.as_ref()).await;
         }
         // Unlike an apply, this needs no option: an outage must not stand in the way of its remedy.
@@ -93,6 +156,9 @@ impl Revert<'_> {
         terminal::confirm(self.yes, question)?;
         let written = self.writer.deploy(prefix, &request).await.map_err(Fault::from)?;
         self.writer.report(prefix, &Event::written(&written));
+        if written.held {
+            self.writer.report(prefix, &Event::Held { id: &written.id });
+        }
         if request.undo.is_some() {
             self.writer.note_kept_schemas(subject, &written);
         }
@@ -120,4 +186,22 @@ impl Revert<'_> {
         }
         totals.print(is_json)
     }
+}
+
+fn restore_request(id: &str, message: String) -> DeploymentRequest {
+    DeploymentRequest {
+        id: new_id('d'),
+        message,
+        restore: Some(id.to_owned()),
+        ..DeploymentRequest::default()
+    }
+}
+
+/// Whether the request leaves other values than the `last` apply. The undo of an undo or a rollback usually returns to those.
+fn departs_from(last: &Deployment, subject: &Deployment, request: &DeploymentRequest) -> bool {
+    if request.undo.is_none() {
+        return subject.hash != last.hash;
+    }
+    subject.kind() == DeploymentKind::Apply
+        && subject.created + subject.changed + subject.deleted > 0
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kvs_client::full::{DeploymentKind, DeploymentRequest};
+use kvs_client::full::{DeploymentKind, DeploymentRequest, DeploymentWriter};
 use kvs_client::{Client, DeploymentState, ErrorCode, RefusedChange};
 use kvs_formats::diagnostic::Diagnostic;
 use kvs_types::{Right, secret};
@@ -18,7 +18,7 @@ use super::schedule::Schedule;
 use super::state::{Caller, State};
 use super::target::{Retention, Target};
 use super::writer::new_id;
-use super::{access, violations};
+use super::{access, groups, quotas, violations};
 use crate::difference::is_same;
 use crate::fault::Fault;
 use crate::format::{self, shell_word};
@@ -45,17 +45,21 @@ pub(super) struct Review<'a> {
     pub(super) message: Option<&'a str>,
     /// Whether a person can read the plan. Otherwise the safeguards also refuse what that person would have noticed.
     pub(super) shows_plan: bool,
+    /// The writer that the deployments record.
+    pub(super) program: Option<DeploymentWriter>,
 }
 
 impl<'a> Review<'a> {
     pub(super) async fn read_states(&self) -> Result<Vec<State>, Fault> {
         let mut states = Vec::new();
         for stage in &self.target.stages {
-            let state = State::read(self.client, stage).await;
+            let state = State::read(self.client, stage, self.program.as_ref()).await;
             let mut state = state.map_err(|error| Fault::for_key(&stage.prefix, error))?;
             if self.target.skips_secrets {
                 state.skip_secrets();
             }
+            let report = self.reversals(&Plan::new(stage, self.target.retention, &state)).await;
+            state.report = report.map_err(|error| Fault::for_key(&stage.prefix, error))?;
             states.push(state);
         }
         Ok(states)
@@ -128,6 +132,7 @@ impl<'a> Review<'a> {
             reasons.extend(self.of_stage(plan).await?);
             reasons.extend(self.of_access(plan).await?);
         }
+        reasons.extend(quotas::exceeded(plans, |plan| !self.is_for_others(plan.prefix())));
         if plans.iter().any(|plan| !plan.is_empty() && self.is_for_others(plan.prefix())) {
             let limits = if plans.iter().all(|plan| plan.state.accepts.is_some()) {
                 ""
@@ -143,9 +148,12 @@ impl<'a> Review<'a> {
 
     async fn of_access(&self, plan: &Plan<'_>) -> Result<Vec<Diagnostic>, Fault> {
         if self.caller.may(Right::ReadResources, plan.prefix()) {
-            access::note_missing_groups(plan, self.reporter);
+            groups::note_missing(plan, self.reporter);
         }
         let mut reasons = access::overrides(self.client, plan, self.reporter).await?;
+        let only_reads = self.is_for_others(plan.prefix());
+        groups::note_unchecked(plan, only_reads && !self.target.skips_secrets, self.reporter);
+        reasons.extend(groups::refusals(plan, only_reads));
         if !self.allowed.access.wider {
             reasons.extend(access::disclosures(self.client, plan).await?);
             reasons.extend(
@@ -162,12 +170,13 @@ impl<'a> Review<'a> {
         let allowed = Allowed { mass_delete, ..self.allowed };
         let (mut all, mut reasons) =
             (refusals::of_prefix(plan, allowed, self.shows_plan), Vec::new());
-        reasons.extend(refusals::of_limits(plan));
+        reasons.extend(self.of_holds(plan));
+        reasons.extend(refusals::of_limits(plan, "the node's"));
+        reasons.extend(refusals::of_names(plan));
         // An apply waits for such nodes, since they may only be restarting.
         reasons.extend(refusals::of_barrier(plan).filter(|_| self.message.is_none()));
         if self.is_for_others(plan.prefix()) {
             reasons.extend(refusals::of_acks(plan));
-            reasons.extend(refusals::of_quotas(plan));
         }
         let mut by_key = violations::of_plan(plan);
         let writes = all.is_empty() && !plan.is_empty() && !self.is_for_others(plan.prefix());

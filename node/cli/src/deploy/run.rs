@@ -3,6 +3,7 @@
 use super::check::Check;
 use super::interruption::Interruption;
 use super::plan::Plan;
+use super::progress::Event;
 use super::review::Review;
 use super::rollout::Rollout;
 use super::writer::Writer;
@@ -35,11 +36,13 @@ pub(super) struct Run<'a> {
     pub(super) check: Option<&'a Check>,
     /// Whether a commit that changes nothing may be recorded, for which nobody is asked.
     pub(super) records_commit: bool,
+    /// Whether files that change nothing may end a hold. Only those of the writer of the prefix may.
+    pub(super) ends_holds: bool,
 }
 
 impl Run<'_> {
     pub(super) async fn apply<S: Supervisor>(&self, supervisor: &mut S) -> Result<(), S::Stop> {
-        let Self { review, writer, check, records_commit } = self;
+        let Self { review, writer, check, .. } = self;
         let (writer, check) = (*writer, *check);
         let (message, commit) =
             (review.message.unwrap_or_default(), review.target.commit.as_deref());
@@ -53,11 +56,26 @@ impl Run<'_> {
             Box::pin(Rollout { writer, plans, message, commit, check, interruption }.run()).await
         };
         supervisor.watch(rollout).await?;
-        if *records_commit {
-            for plan in review.stages_to_record(plans).await? {
-                if let Some(kind) = review.kind_of_record(plan) {
-                    writer.record_commit((plan, kind), message, commit).await?;
-                }
+        self.record_unchanged(plans).await.map_err(S::Stop::from)
+    }
+
+    /// Writes the empty deployments that record a commit or end holds, and reports all holds that have ended.
+    async fn record_unchanged(&self, plans: &[Plan<'_>]) -> Result<(), Fault> {
+        let Self { review, writer, .. } = self;
+        let (message, commit) =
+            (review.message.unwrap_or_default(), review.target.commit.as_deref());
+        let recording =
+            if self.records_commit { review.stages_to_record(plans).await? } else { Vec::new() };
+        for (at, plan) in plans.iter().enumerate() {
+            let is_needed = recording.iter().any(|it| it.prefix() == plan.prefix())
+                || self.ends_holds && review.must_end_holds(at, plan).await?;
+            match review.kind_of_record(plan).filter(|_| is_needed) {
+                Some(kind) => writer.record_commit((plan, kind), message, commit).await?,
+                None if plan.is_empty() => continue,
+                None => {}
+            }
+            for id in &plan.state.report.ended {
+                writer.report(plan.prefix(), &Event::HoldEnded { id });
             }
         }
         Ok(())

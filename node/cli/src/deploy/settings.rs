@@ -1,7 +1,8 @@
-//! Writes the retention period and the modes of a stage. Unlike its values, each is a write of its own.
+//! Writes the retention period, the modes and the groups of a stage. Unlike its values, each is a write of its own.
 
-use kvs_client::{ClientError, ErrorCode, MetadataPatch, ModeSetting};
+use kvs_client::{ClientError, ErrorCode, Field, MetadataPatch, ModeSetting};
 use kvs_types::Mode;
+use uuid::Uuid;
 
 use super::plan::{Plan, RetentionChange};
 use super::writer::Writer;
@@ -16,7 +17,7 @@ impl Writer<'_> {
         }
         for change in &plan.modes {
             if let Some(mode) = change.narrowed() {
-                self.set_mode(change.key, mode).await?;
+                self.set_mode(change.key, mode, change.group.and_then(|group| group.id)).await?;
             }
         }
         Ok(())
@@ -26,7 +27,7 @@ impl Writer<'_> {
     pub(super) async fn relax(&self, plan: &Plan<'_>) -> Result<(), Fault> {
         for change in &plan.modes {
             if let Some(mode) = change.widened() {
-                self.set_mode(change.key, mode).await?;
+                self.set_mode(change.key, mode, None).await?;
             }
         }
         match plan.retention.filter(|change| change.shortens()) {
@@ -37,11 +38,21 @@ impl Writer<'_> {
 
     /// Narrower modes outlast an undo, since the history still has the values that they hide.
     pub(super) fn note_kept_modes(&self, plan: &Plan<'_>, reason: &str) {
-        for change in plan.modes.iter().filter(|change| change.removes_access()) {
+        for change in &plan.modes {
+            if let Some(old) = change.before.group.filter(|_| change.replaces_group()) {
+                self.reporter.notice(format!(
+                    "{} keeps its new group, since {reason}; to return it to the old one: kvs chown :{old} {}{}",
+                    change.key,
+                    shell_word(change.key),
+                    self.reporter.options
+                ));
+            }
+        }
+        for change in plan.modes.iter().filter(|change| change.removes_permissions()) {
             self.reporter.notice(format!(
                 "{} keeps its narrower mode, since {reason}; to open it again: kvs chmod {} {}{}",
                 change.key,
-                change.before.mode,
+                change.present(),
                 shell_word(change.key),
                 self.reporter.options
             ));
@@ -61,9 +72,10 @@ impl Writer<'_> {
         }
     }
 
-    async fn set_mode(&self, key: &str, mode: Mode) -> Result<(), Fault> {
+    async fn set_mode(&self, key: &str, mode: Mode, group: Option<Uuid>) -> Result<(), Fault> {
         let patch = MetadataPatch {
             mode: Some(ModeSetting::Bits(mode.bits())),
+            group: group.map_or(Field::Keep, Field::Set),
             ..MetadataPatch::default()
         };
         let patched = self.repeat(async || self.client.patch_metadata(key, &patch).await).await;

@@ -42,17 +42,27 @@ pub(super) struct SourceOptions {
 
     #[command(flatten, next_help_heading = "Files")]
     reading: ReadOptions,
+
+    /// Whether the files come from a Secret of Kubernetes.
+    #[arg(skip)]
+    is_secret: bool,
 }
 
 impl SourceOptions {
     /// Selects the stage with this name or else with this prefix. Without stages, the prefix gets the whole folder.
-    pub(super) fn of_one_stage(manifest: &Manifest, prefix: String, name: Option<String>) -> Self {
+    pub(super) fn of_one_stage(
+        manifest: &Manifest,
+        prefix: String,
+        name: Option<String>,
+        is_secret: bool,
+    ) -> Self {
         let under = manifest.stages.is_empty().then(|| prefix.clone());
         Self {
             under,
             stage: vec![name.unwrap_or(prefix)],
             commit: None,
             reading: ReadOptions::default(),
+            is_secret,
         }
     }
 
@@ -98,7 +108,7 @@ impl SourceOptions {
         let options = self.options(&manifest);
         let caveat =
             options.caveat().filter(|_| options.parses() || path.is_dir() && !manifest.wants_files);
-        let mut reader = Reader::new(path, &manifest, options)?;
+        let mut reader = Reader::new(path, &manifest, options, self.is_secret)?;
         let stages: Result<Vec<_>, _> = entries.iter().map(|entry| reader.stage(entry)).collect();
         reader.notes.into_iter().for_each(|note| reporter.notice(note));
         let mut stages = stages?;

@@ -38,7 +38,7 @@ impl Writer<'_> {
         Ok(written)
     }
 
-    /// Records a commit that changes nothing.
+    /// Records files that change nothing, with their commit.
     pub(super) async fn record_commit(
         &self,
         (plan, kind): (&Plan<'_>, DeploymentKind),
@@ -61,7 +61,7 @@ impl Writer<'_> {
     ) -> Result<Option<String>, Fault> {
         use DeploymentKind::{Announcement, Barrier};
         // A question or the checks of earlier stages may have taken long, and conditions cover only the written keys.
-        let reading = self.repeat(async || State::read(self.client, plan.stage).await);
+        let reading = self.repeat(async || State::read(self.client, plan.stage, None).await);
         let now = interruption.unless(reading).await.map_err(Fault::new)??;
         if now.fingerprint() != plan.state.fingerprint() {
             let changed = Diagnostic::new("the prefix has changed since the plan was made");
@@ -126,7 +126,10 @@ impl Writer<'_> {
         deployment: &Deployment,
     ) -> Option<Deployment> {
         let Deployment { prefix, id, .. } = deployment;
-        let request = undo_request(deployment, Some(id.clone()));
+        let request = DeploymentRequest {
+            writer: plan.state.writer.clone(),
+            ..undo_request(deployment, Some(id.clone()))
+        };
         let failure = match self
             .with_schemas((plan, Schemas::Earlier), self.deploy(prefix, &request))
             .await

@@ -3,14 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::TryStreamExt as _;
-use kvs_client::full::{CheckResult, Deployment, DeploymentLimits, Quota};
+use kvs_client::full::{
+    CheckResult, Deployment, DeploymentLimits, DeploymentWriter, Quota, Reversal, ReversalReport,
+};
 use kvs_client::{
     Client, ClientError, ErrorCode, NodeDelivery, PageOptions, TreeItem, TreeOptions,
 };
 use kvs_config::Duration;
 use kvs_types::{Key, Mode, Right, ScopeSet, secret};
 use serde_json::value::RawValue;
+use uuid::Uuid;
 
+use super::groups::{self, Lookup};
 use super::older_nodes;
 use super::target::{Stage, name_below};
 
@@ -48,14 +52,21 @@ pub(super) struct State {
     pub(super) retentions: BTreeMap<String, Duration>,
     /// The modes of the keys that the stage has a mode for.
     pub(super) modes: BTreeMap<String, KeyMode>,
+    /// The groups that the stage names, by their keys.
+    pub(super) groups: BTreeMap<String, Lookup>,
+    /// See [`Delivery::reversals`](kvs_client::full::Delivery::reversals).
+    pub(super) reversals: Vec<Reversal>,
+    /// What the values of the stage mean for those.
+    pub(super) report: ReversalReport,
+    /// The program that deploys, if the nodes record that.
+    pub(super) writer: Option<DeploymentWriter>,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct KeyMode {
     pub(super) mode: Mode,
     pub(super) is_inherited: bool,
-    /// Whether the key has a group of its own. An inherited one is dropped when the key gets a mode.
-    pub(super) has_group: bool,
+    pub(super) group: Option<Uuid>,
 }
 
 /// The metadata that applies to a key.
@@ -64,19 +75,28 @@ pub(super) struct Governing {
     /// The key that has it.
     pub(super) key: String,
     pub(super) mode: Mode,
-    has_group: bool,
+    pub(super) group: Option<Uuid>,
 }
 
 impl KeyMode {
-    pub(super) const DEFAULT: Self =
-        Self { mode: Mode::DEFAULT, is_inherited: true, has_group: false };
+    pub(super) const DEFAULT: Self = Self { mode: Mode::DEFAULT, is_inherited: true, group: None };
+
+    /// An inherited group is dropped when the key gets a mode.
+    pub(super) fn own_group(self) -> Option<Uuid> {
+        self.group.filter(|_| !self.is_inherited)
+    }
 }
 
 impl State {
-    pub(super) async fn read(client: &Client, stage: &Stage) -> Result<Self, ClientError> {
+    pub(super) async fn read(
+        client: &Client,
+        stage: &Stage,
+        writer: Option<&DeploymentWriter>,
+    ) -> Result<Self, ClientError> {
         let prefix = &stage.prefix;
         // This comes first. A deployment after it makes the node refuse ours, whatever the values show of it.
         let delivery = client.full().delivery(prefix, None, true).await?;
+        let writer = writer.filter(|_| delivery.records_writers()).cloned();
         let mut nested = managed_prefixes(client, prefix).await?;
         nested.retain(|other| other != prefix);
         let mut modes = BTreeMap::new();
@@ -109,6 +129,10 @@ impl State {
             schemas: schemas(client, prefix).await?,
             retentions: retentions(client, prefix).await?,
             modes,
+            groups: groups::look_up(client, stage).await?,
+            reversals: delivery.reversals,
+            report: ReversalReport::default(),
+            writer,
         })
     }
 
@@ -155,15 +179,21 @@ impl State {
         modes: &BTreeMap<String, KeyMode>,
     ) -> String {
         let versions = self.values.iter().map(|(key, item)| (key, item.uuid));
+        let groups =
+            self.groups.keys().map(|key| serde_json::json!(modes.get(key).map(|it| it.group)));
         let modes = modes.iter().map(|(key, of)| (key, of.mode.bits(), of.is_inherited));
         let schemas = self.schemas.iter().map(|(pattern, schema)| (pattern, schema.get()));
-        let parts = serde_json::json!([
+        let mut parts = serde_json::json!([
             current,
             versions.collect::<Vec<_>>(),
             schemas.collect::<Vec<_>>(),
             retentions,
             modes.collect::<Vec<_>>(),
         ]);
+        // Without groups, the hash is that in the plan files of earlier releases.
+        if let Some(parts) = parts.as_array_mut() {
+            parts.extend(groups);
+        }
         blake3::hash(parts.to_string().as_bytes()).to_hex().to_string()
     }
 }
@@ -213,9 +243,10 @@ async fn retentions(
 }
 
 async fn mode(client: &Client, key: &str) -> Result<KeyMode, ClientError> {
-    Ok(governing(client, key).await?.map_or(KeyMode::DEFAULT, |found| {
-        let is_inherited = found.key != key;
-        KeyMode { mode: found.mode, is_inherited, has_group: found.has_group && !is_inherited }
+    Ok(governing(client, key).await?.map_or(KeyMode::DEFAULT, |found| KeyMode {
+        mode: found.mode,
+        is_inherited: found.key != key,
+        group: found.group,
     }))
 }
 
@@ -227,8 +258,7 @@ pub(super) async fn governing(
     match client.metadata(key).await {
         Ok(metadata) => {
             let mode = Mode::from_bits(metadata.mode.bits.into()).unwrap_or(Mode::DEFAULT);
-            let has_group = metadata.group.is_some();
-            Ok(metadata.governed_by.map(|key| Governing { key, mode, has_group }))
+            Ok(metadata.governed_by.map(|key| Governing { key, mode, group: metadata.group }))
         }
         Err(error) if error.absence().is_some() => Ok(None),
         Err(error) => Err(error),

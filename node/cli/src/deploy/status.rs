@@ -7,7 +7,7 @@ use kvs_system::text::escaped;
 
 use super::delivery::{self, Count, Share};
 use super::writer::Writer;
-use super::{exit, older_nodes, records};
+use super::{exit, holds, older_nodes, records};
 use crate::output::{self, Table};
 use crate::{CommandResult, Failure};
 
@@ -77,6 +77,9 @@ fn print(Deployment { prefix, id, state, .. }: &Deployment, found: &Delivery) ->
     let later =
         later.map(|current| format!("; the current deployment is {current}")).unwrap_or_default();
     output::report(escaped(&format!("{prefix}  {id}  {}{later}", records::state(*state))))?;
+    for hold in found.holds() {
+        output::report(format_args!("{}  held by {}", escaped(prefix), holds::describe(hold)))?;
+    }
     let sites = delivery::by_site(&found.nodes).into_iter().map(|(site, nodes)| {
         (
             site.unwrap_or("nodes"),

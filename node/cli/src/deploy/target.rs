@@ -1,12 +1,13 @@
 //! What the prefixes of a rollout are to have. It comes from a folder or from a plan file.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kvs_client::Value;
 use kvs_config::Duration;
+use kvs_formats::import::Part;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
@@ -47,11 +48,20 @@ pub(super) struct Stage {
     pub(super) values: BTreeMap<String, FileValue>,
     pub(super) schemas: BTreeMap<String, Box<RawValue>>,
     pub(super) modes: BTreeMap<String, Mode>,
+    /// The names of the groups of some of those keys.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) groups: BTreeMap<String, String>,
     #[serde(default, skip_serializing_if = "Shares::is_empty")]
     pub(super) instances: Shares,
     /// The files that `--skip-secrets` has left out.
     #[serde(skip)]
     pub(super) skipped: Vec<Arc<SourceFile>>,
+    /// The paths of the files that are hidden or look like leftovers, by the keys that they would have.
+    #[serde(skip)]
+    pub(super) left_out: BTreeMap<String, String>,
+    /// The files of SOPS that are stored as they are, although the manifest does not ask for that.
+    #[serde(skip)]
+    pub(super) undecrypted: BTreeSet<String>,
 }
 
 impl Stage {
@@ -79,6 +89,8 @@ pub(super) struct Source {
     pub(super) line: u64,
     /// The index of its layer.
     pub(super) layer: usize,
+    /// What that layer has selected from the file.
+    pub(super) part: Option<Part>,
 }
 
 impl FileValue {

@@ -4,6 +4,7 @@
 use std::path::Path;
 
 use kvs_client::Client;
+use kvs_client::full::{DeploymentWriter, Reversal};
 use kvs_config::Duration;
 use kvs_formats::diagnostic::Audience;
 use serde::{Deserialize, Serialize};
@@ -62,25 +63,67 @@ pub enum Outcome {
     Failed(String),
 }
 
+/// What the released [`Request`] has no room for.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Provider {
+    /// How the program names itself in the records of its deployments.
+    pub writer: Option<DeploymentWriter>,
+    /// Whether it has the files from a Secret of Kubernetes.
+    pub is_secret: bool,
+}
+
+/// An outcome with what the released type has no room for.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Report {
+    pub outcome: Outcome,
+    /// The holds that are among the reasons of a refusal.
+    pub holds: Vec<Reversal>,
+}
+
+impl From<Outcome> for Report {
+    fn from(outcome: Outcome) -> Self {
+        Self { outcome, holds: Vec::new() }
+    }
+}
+
 impl Request {
     /// Blocks until the run has ended. Like the command, it prints its progress.
     pub fn run(&self, folder: &Path, client: &Client) -> Outcome {
+        self.run_for(Provider::default(), folder, client).outcome
+    }
+
+    /// The same with more details in both directions.
+    #[doc(hidden)]
+    pub fn run_for(&self, provider: Provider, folder: &Path, client: &Client) -> Report {
+        let mut permission =
+            Permission { permitted: self.permitted, has_changes: false, holds: Vec::new() };
         let mut outcome = Outcome::Failed(format!("the node has not answered within {TIMEOUT}"));
         let ended = block_on(async {
-            let applying = Box::pin(self.apply(folder, client));
+            let applying = Box::pin(self.apply(folder, client, provider, &mut permission));
             if let Ok(Ok(ended) | Err(ended)) = tokio::time::timeout(TIMEOUT.into(), applying).await
             {
                 outcome = ended;
             }
             Ok(())
         });
-        ended.map_or_else(|failure| Outcome::Failed(failure.to_string()), |()| outcome)
+        let outcome =
+            ended.map_or_else(|failure| Outcome::Failed(failure.to_string()), |()| outcome);
+        Report { outcome, holds: permission.holds }
     }
 
     /// An error is an outcome that has ended the run early.
-    async fn apply(&self, folder: &Path, client: &Client) -> Result<Outcome, Outcome> {
+    async fn apply(
+        &self,
+        folder: &Path,
+        client: &Client,
+        provider: Provider,
+        permission: &mut Permission,
+    ) -> Result<Outcome, Outcome> {
         let reporter = &Reporter::of_resource();
-        let target = &self.read(folder, reporter).map_err(Permission::refusal)?;
+        let target =
+            &self.read(folder, provider.is_secret, reporter).map_err(Permission::refusal)?;
         if target.has_instances() {
             reporter.notice("`instances` has no effect here, since only `kvs apply` runs checks");
         }
@@ -93,10 +136,13 @@ impl Request {
             allowed: self.allowed(),
             message: Some(&self.message),
             shows_plan: false,
+            program: provider.writer,
         };
         let writer = Writer { client, reporter, options: WAIT };
-        let mut permission = Permission { permitted: self.permitted, has_changes: false };
-        Run { review, writer, check: None, records_commit: false }.apply(&mut permission).await?;
+        let ends_holds = self.permitted == Permitted::Everything;
+        Run { review, writer, check: None, records_commit: false, ends_holds }
+            .apply(permission)
+            .await?;
         let delivery = client.full().delivery(&self.prefix, None, false).await;
         Ok(Outcome::Equal {
             deployment: delivery.map_err(Fault::from)?.current,
@@ -106,7 +152,7 @@ impl Request {
         })
     }
 
-    fn read(&self, folder: &Path, reporter: &Reporter) -> Result<Target, Fault> {
+    fn read(&self, folder: &Path, is_secret: bool, reporter: &Reporter) -> Result<Target, Fault> {
         let (prefix, name) = (parse_prefix(&self.prefix).map_err(Fault::new)?, manifest::NAME);
         let manifest = read_manifest(folder)?;
         // Nobody sees a plan here, so a forgotten manifest would silently rename the keys, and leave secrets without their modes.
@@ -120,7 +166,7 @@ impl Request {
                 "{name}: there is no key of SOPS here; remove `read.sops`, and provide decrypted files"
             )));
         }
-        let source = SourceOptions::of_one_stage(&manifest, prefix, self.stage.clone());
+        let source = SourceOptions::of_one_stage(&manifest, prefix, self.stage.clone(), is_secret);
         let target =
             source.read(folder, &Git::NotInstalled, Purpose::Deployment, false, reporter)?;
         match target.stages.iter().find(|stage| stage.prefix != self.prefix) {
@@ -154,6 +200,7 @@ impl From<Fault> for Outcome {
 struct Permission {
     permitted: Permitted,
     has_changes: bool,
+    holds: Vec<Reversal>,
 }
 
 impl Supervisor for Permission {
@@ -161,6 +208,8 @@ impl Supervisor for Permission {
 
     async fn inspect(&mut self, plans: &[Plan<'_>]) -> Result<(), Outcome> {
         self.has_changes = plans.iter().any(|plan| !plan.is_empty());
+        let reversed = plans.iter().flat_map(|plan| &plan.state.report.reversed);
+        self.holds = reversed.filter(|it| it.held).cloned().collect();
         let existing = plans.iter().flat_map(|plan| &plan.changes).filter_map(|it| it.before);
         let replaced: Vec<_> = existing.map(|item| item.key.clone()).collect();
         let is_permitted = match self.permitted {

@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use kvs_client::JSON_CONTENT_TYPE;
 use kvs_formats::diagnostic::Diagnostic;
-use kvs_formats::import::{Position, Syntax};
-use kvs_schema::{KeyPattern, Schema, Violation};
+use kvs_formats::import::{Part, Position, Syntax};
+use kvs_schema::{KeyPattern, Keys, Schema, Violation};
 use kvs_system::text;
 use kvs_types::Key;
 use serde_json::Value as Json;
@@ -91,18 +90,8 @@ fn check_parts(schema: &Schema, parts: &[(&str, &FileValue)]) -> Result<(), Viol
     if let [("", only)] = parts {
         return schema.check(only.value.content_type(), only.value.as_bytes());
     }
-    let mut whole = Json::Null;
-    for (path, part) in parts {
-        let field = path.split_terminator('/').fold(&mut whole, |above, name| {
-            if !above.is_object() {
-                *above = Json::Null;
-            }
-            &mut above[name]
-        });
-        *field = serde_json::from_slice(part.value.as_bytes())
-            .map_err(|error| Violation::of_whole(&error))?;
-    }
-    schema.check(JSON_CONTENT_TYPE, whole.to_string().as_bytes())
+    let values = parts.iter().map(|(name, part)| (*name, &part.value)).collect();
+    schema.check_keys(&Keys { values, ..Keys::default() }, 1).pop().map_or(Ok(()), Err)
 }
 
 /// Any other schema of a split map is meant for each of its fields, such as `{"type": "boolean"}` for flags.
@@ -158,35 +147,56 @@ fn describe(
     violation: Violation,
     is_listed: bool,
 ) -> String {
-    let names =
-        violation.place.split('/').skip(1).map(|name| name.replace("~1", "/").replace("~0", "~"));
-    let field: Vec<String> = names.chain(violation.member.clone()).collect();
-    let mut sources: Vec<_> =
-        parts.iter().flat_map(|part| &part.sources).filter(|_| is_listed).collect();
-    sources.sort_by_key(|source| source.layer);
-    sources.dedup_by_key(|source| &source.file.path);
-    let found = sources
-        .into_iter()
-        .filter_map(|source| Some((&source.file.path, position(source, key, &field)?)));
-    // Of equally good ones, this takes the last.
-    let place = match found.max_by_key(|(_, it)| if it.decides { usize::MAX } else { it.depth }) {
-        Some((file, position)) => format!("{file}: line {}", position.line),
+    let found = is_listed.then(|| locate(key.as_str(), parts, &field_of(&violation))).flatten();
+    let place = match found {
+        Some((file, line)) => format!("{file}: line {line}"),
         None => parts.last().map(|part| part.file.clone()).unwrap_or_default(),
     };
     format!("file {place}: {}", violation.of_key(key, pattern))
 }
 
-fn position(Source { file, line, .. }: &Source, key: &Key, field: &[String]) -> Option<Position> {
+/// The names that lead to the field which is wrong, missing or not allowed.
+pub(super) fn field_of(violation: &Violation) -> Vec<String> {
+    let names =
+        violation.place.split('/').skip(1).map(|name| name.replace("~1", "/").replace("~0", "~"));
+    names.chain(violation.member.clone()).collect()
+}
+
+/// The file and the line that have set a field of the value which these parts give to a key.
+pub(super) fn locate<'a>(
+    key: &str,
+    parts: &[&'a FileValue],
+    field: &[String],
+) -> Option<(&'a str, usize)> {
+    let mut sources: Vec<_> = parts.iter().flat_map(|part| &part.sources).collect();
+    sources.sort_by_key(|source| source.layer);
+    sources.dedup_by_key(|source| (&source.file.path, &source.part));
+    let found = sources
+        .into_iter()
+        .filter_map(|source| Some((&source.file.path, position(source, key, field)?)));
+    // Of equally good ones, this takes the last.
+    let best = found.max_by_key(|(_, it)| if it.decides { usize::MAX } else { it.depth });
+    best.map(|(file, position)| (file.as_str(), position.line))
+}
+
+fn position(
+    Source { file, line, part, .. }: &Source,
+    key: &str,
+    field: &[String],
+) -> Option<Position> {
     let (syntax, above) = match &file.document {
-        Some((syntax, document)) => (*syntax, name_below(document, key.as_str())?),
+        Some((syntax, document)) => (*syntax, name_below(document, key)?),
         None if *line > 0 => {
             return Some(Position { line: usize::try_from(*line).ok()?, depth: 0, decides: true });
         }
         None => (Syntax::of_name(&file.path)?, ""),
     };
-    let path: Vec<_> =
-        above.split_terminator('/').map(str::to_owned).chain(field.iter().cloned()).collect();
+    let section = part.as_ref().map_or(&[][..], Part::path);
+    let above = above.split_terminator('/').map(str::to_owned);
+    let path: Vec<_> = section.iter().cloned().chain(above).chain(field.iter().cloned()).collect();
     // A pipe cannot be read twice.
-    let file = Some(Path::new(&file.path)).filter(|path| path.is_file())?;
-    syntax.position(&text::read(file).ok()?, &path)
+    let text = text::read(Some(Path::new(&file.path)).filter(|path| path.is_file())?).ok()?;
+    let found =
+        syntax.position(&part.as_ref().map_or(text.as_str().into(), |it| it.text(&text)), &path)?;
+    Some(Position { depth: found.depth.saturating_sub(section.len()), ..found })
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kvs_client::full::{Delivery, Deployment, DeploymentRequest};
+use kvs_client::full::{Delivery, Deployment, DeploymentRequest, DeploymentWriter};
 use kvs_client::{Client, ClientError, ErrorClass, ErrorCode};
 use tokio::time::{Instant, sleep};
 
@@ -42,6 +42,11 @@ impl From<WriteFailure> for Fault {
     ) -> Self {
         fault
     }
+}
+
+/// The writer that the deployments of a command record.
+pub(super) fn command_line() -> DeploymentWriter {
+    DeploymentWriter { kind: "kvs".to_owned(), name: None }
 }
 
 /// A new id of a deployment or a rollout.

@@ -9,7 +9,6 @@ use kvs_formats::export::{OWN_VALUE, VERBATIM_LIST, needs_verbatim};
 use kvs_system::text::escaped;
 
 use crate::Failure;
-use crate::import::walk::is_leftover;
 
 /// A folder with a file for each key. `kvs import` reads it back.
 pub(super) struct Folder(PathBuf);
@@ -47,7 +46,7 @@ impl Folder {
 
     /// Lists a file that an import or a deployment would otherwise refuse, change or skip.
     fn exempt(&self, name: &str, value: &Value) -> io::Result<()> {
-        if !needs_verbatim(name, value.as_bytes()) && !is_leftover(name) {
+        if !needs_verbatim(name, value.as_bytes()) {
             return Ok(());
         }
         let mut list =

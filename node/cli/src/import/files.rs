@@ -10,9 +10,10 @@ use std::sync::Arc;
 
 use kvs_formats::diagnostic::Diagnostic;
 use kvs_formats::export::{OWN_VALUE, VERBATIM_LIST};
+use kvs_formats::import::sops::{ENCRYPTED, is_ciphertext};
 use kvs_formats::import::{
-    self, Content, Entry, Format, Interrupted, Item, KeyWrite, Syntax, Writes, checkout_fault,
-    first_repeated_name,
+    self, Content, Entry, Format, Interrupted, Item, KeyWrite, References, Selection, Syntax,
+    Writes, checkout_fault, first_repeated_name,
 };
 use kvs_system::text::{self, TextReader};
 use kvs_types::secret;
@@ -83,24 +84,41 @@ pub(super) fn parse(
     }
     let start = String::from_utf8_lossy(&start);
     checkout_fault(&start).map_or(Ok(()), Err)?;
-    let doubt = (format == Format::Json).then(|| first_repeated_name(&start)).flatten();
-    let mut doubt = doubt.map(|message| Ok(reading.doubt(message)));
-    if format == Format::Yaml && start.starts_with("$ANSIBLE_VAULT;") {
-        doubt = Some(Ok(Step::Note(
-            "it is encrypted, and parsing joins its lines; store it verbatim instead".into(),
-        )));
-    } else if format == Format::Yaml && reading.layer.is_merged {
-        if import::is_empty_yaml(&start) {
-            return Ok(Box::new(iter::empty()));
-        }
-        let advice =
-            "yes, no, on and off are text here; write true or false, or add quotation marks";
-        doubt = import::old_boolean(&start)
-            .map(|line| Ok(Step::Note(Diagnostic::new(advice).at_line(line as u64))));
+    let is_yaml = format == Format::Yaml;
+    if is_yaml && reading.layer.is_merged && import::is_empty_yaml(&start) {
+        return Ok(Box::new(iter::empty()));
     }
-    let (remark, keys) = (reading.layer.secrets.remark(&start), reading.keys.clone());
+    let remarks = remarks(above, format, &start, reading);
+    if format == Format::Env && reading.context.references == References::Expanded {
+        let expanded = import::expand_references(&text.read_to_text()?, most)?;
+        text = TextReader::new(Cursor::new(expanded))?;
+    }
+    let keys = reading.keys.clone();
     let steps = import::writes(above.to_owned(), format, text, &reading.options, keys);
-    Ok(Box::new(remark.map(Ok).or(doubt).into_iter().chain(steps)))
+    Ok(Box::new(remarks.into_iter().map(Ok).chain(steps)))
+}
+
+/// What no parser reports about the start of a file.
+fn remarks(above: &str, format: Format, start: &str, reading: &Reading) -> Vec<Step> {
+    if let Some(remark) = reading.layer.secrets.remark(start, !reading.is_strict()) {
+        return vec![remark];
+    }
+    match format {
+        Format::Json => {
+            let repeated = first_repeated_name(&import::without_comments(start));
+            Vec::from_iter(repeated.map(|name| reading.doubt(name)))
+        }
+        Format::Yaml if start.starts_with("$ANSIBLE_VAULT;") => {
+            let cause = "it is encrypted, and parsing joins its lines; store it verbatim instead";
+            vec![Step::Note(cause.into())]
+        }
+        _ => {
+            let is_marked = || secret::is_marked(&reading.keys.key(above).unwrap_or_default());
+            let cut = (format == Format::Env).then(|| sops::cut_passwords(start, is_marked()));
+            let differences = import::differences(format, start, reading.context.references);
+            differences.into_iter().chain(cut.flatten()).map(Step::Note).collect()
+        }
+    }
 }
 
 /// The steps of a folder, each with the path of its file. A file is read when it is needed. Messages do not name the
@@ -128,6 +146,27 @@ pub(super) fn of_folder(
         let step = claims.check(&file, is_contested, step);
         (file, step)
     }))
+}
+
+/// The parts of a file in a folder that these names select. It is `None` for a secret that is not decrypted.
+pub(super) fn select(
+    root: &Path,
+    name: &str,
+    reading: Reading,
+    names: &[String],
+) -> Result<Option<Selection>, Diagnostic> {
+    let folder = Folder { root: root.to_owned(), verbatim: verbatim_names(root)?, reading };
+    let (format, _) = folder.parsing(name).ok_or("`select` needs a file that is parsed")?;
+    let mut bytes = folder.bytes(File::open(root.join(name))?)?;
+    match folder.reading.layer.secrets {
+        _ if folder.source(name).secret.is_none() => {}
+        Secrets::Skipped => return Ok(None),
+        _ => bytes = folder.reading.context.decryptions.decrypt(name, &bytes)?,
+    }
+    let text = text::decode(&bytes)?;
+    checkout_fault(&text).map_or(Ok(()), Err)?;
+    let most = folder.reading.options.max_expansion.unwrap_or(MAX_VALUE);
+    import::select(format, &text, names, most).map(Some)
 }
 
 /// Makes an invalid step of the error that ends a file.
@@ -176,18 +215,28 @@ struct Folder {
 }
 
 impl Folder {
-    fn read(&self, name: &str, is_secret: bool) -> Result<Writes, Diagnostic> {
+    fn read(&self, name: &str, is_encrypted: bool) -> Result<Writes, Diagnostic> {
         let file = File::open(self.root.join(name))?;
-        if !is_secret {
+        if !is_encrypted && !self.reading.context.is_secret {
             return self.convert(name, file);
         }
         let bytes = self.bytes(file)?;
+        if !is_encrypted {
+            return self.convert_secret(name, bytes);
+        }
         if self.reading.layer.secrets == Secrets::Skipped {
             sops::check_without_key(name, &bytes)?;
             return Ok(one(Step::LeftOut { name: name.to_owned(), kind: SKIPPED_SECRET }));
         }
-        let content = sops::decrypt(name, &bytes)?;
+        let content = self.reading.context.decryptions.decrypt(name, &bytes)?;
+        let rounded = sops::rounded(&bytes, &content).map(|notice| Ok(Step::Note(notice)));
+        Ok(Box::new(rounded.into_iter().chain(self.convert_secret(name, content)?)))
+    }
+
+    fn convert_secret(&self, name: &str, content: Vec<u8>) -> Result<Writes, Diagnostic> {
         match self.parsing(name) {
+            // The metadata of SOPS has escapes too, and the cause is that nobody has decrypted the file.
+            _ if is_ciphertext(&String::from_utf8_lossy(&content)) => {}
             Some((Format::Env, _)) => sops::check_variables(&content)?,
             Some((Format::Properties, _)) => sops::check_properties(&content)?,
             _ => {}
@@ -202,8 +251,15 @@ impl Folder {
         let Some((format, stem)) = self.parsing(name) else {
             return self.store(name, &self.bytes(file)?);
         };
-        let text = TextReader::new(file)?;
-        parse(&stem, format, text, &self.reading)
+        let Some(part) = self.reading.context.part.clone() else {
+            return parse(&stem, format, TextReader::new(file)?, &self.reading);
+        };
+        let own = part.text(&text::decode(&self.bytes(file)?)?).into_owned();
+        let steps = parse(&stem, format, TextReader::new(Cursor::new(own))?, &self.reading)?;
+        Ok(Box::new(steps.filter_map(move |step| match step {
+            Ok(Step::Entry(write)) => part.narrow(write).map(|write| Ok(Step::Entry(write))),
+            other => Some(other),
+        })))
     }
 
     fn source(&self, name: &str) -> Arc<SourceFile> {
@@ -285,8 +341,19 @@ impl Folder {
             _ => None,
         };
         let text = str::from_utf8(content.as_bytes()).unwrap_or_default();
-        let remark = self.reading.layer.secrets.remark(text).or(remark);
+        let may_be_meant = !self.reading.is_strict() || !text.starts_with(ENCRYPTED);
+        let remark = self.reading.layer.secrets.remark(text, may_be_meant).or(remark);
+        let remark = remark.or_else(|| self.unused_extension(name).map(Step::Note));
         Ok(Box::new(remark.map(Ok).into_iter().chain(self.value(name, content))))
+    }
+
+    /// The notice for a layer such as `app.env.enc`, if its other name does not select a format either.
+    fn unused_extension(&self, name: &str) -> Option<Diagnostic> {
+        let Naming::Instead(other) = &self.reading.layer.naming else { return None };
+        let extension = name.split('.').skip(1).find(|it| Format::of_extension(it).is_some())?;
+        let cause =
+            format!("it is stored as one value; to parse it, write `as: {other}.{extension}`");
+        (self.reading.parses && !other.contains('.')).then(|| cause.into())
     }
 
     fn value(&self, name: &str, content: Content) -> Writes {
@@ -295,10 +362,11 @@ impl Folder {
     }
 }
 
-/// Splits off an extension that stands for a format, also before `.gz`.
+/// Splits off an extension that stands for a format, also before `.gz`. A file such as `.env.production` is like `.env`.
 fn split_extension(name: &str) -> (&str, Option<Format>) {
     let split = name.strip_suffix(".gz").unwrap_or(name).rsplit_once('.');
     let known = split.and_then(|(stem, extension)| Some((stem, Format::of_extension(extension)?)));
+    let known = known.or(name.starts_with(".env.").then_some(("", Format::Env)));
     known.map_or((name, None), |(stem, format)| (stem, Some(format)))
 }
 

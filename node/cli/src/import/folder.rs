@@ -13,20 +13,19 @@ use std::sync::Arc;
 
 use kvs_client::Value;
 use kvs_formats::diagnostic::Diagnostic;
-use kvs_formats::import::{Effect, Expiry, KeyWrite, Record, Repeats};
+use kvs_formats::import::{Effect, Expiry, KeyWrite, Record, Repeats, Selection};
 use kvs_system::text::{TextReader, escaped};
 
 pub use super::files::SourceFile;
 use super::files::{self, Step, in_file, until_interrupted};
+pub(crate) use super::layer::Context;
 pub use super::layer::{Layer, Naming, Patterns};
 use super::reading::Reading;
 pub use super::reading::{Limits, ReadOptions};
 pub use super::sops::Secrets;
+use super::walk::{EMPTY_FOLDER, MOUNTED_DATA, is_machinery};
 use crate::Failure;
 use crate::fault::Fault;
-
-/// The link that Kubernetes replaces to change all files of a mounted ConfigMap at once.
-const MOUNTED_DATA: &str = "..data";
 
 #[derive(Clone, Copy, Debug)]
 pub struct Request<'a> {
@@ -57,6 +56,8 @@ pub(crate) struct Loaded {
     pub(crate) values: BTreeMap<String, FileValue>,
     pub(crate) notes: Vec<Diagnostic>,
     pub(crate) skipped: Vec<Arc<SourceFile>>,
+    /// The paths below the folder of the files and folders that are hidden, or look like leftovers.
+    pub(crate) left_out: Vec<String>,
 }
 
 #[derive(Clone, Debug)]
@@ -72,21 +73,34 @@ pub struct FileValue {
 ///
 /// A folder without values is no error here, since one of several layers may be empty. See [`Files::require_values`].
 pub fn read(request: Request<'_>) -> Result<Files, Failure> {
-    Ok(load(request, false)?.into())
+    Ok(load(request, Context::default())?.into())
 }
 
 /// Reads a file as if its folder had no others, so that its name is a part of its keys.
 pub fn read_member(request: Request<'_>) -> Result<Files, Failure> {
-    Ok(load(request, true)?.into())
+    Ok(load(request, Context { is_member: true, ..Context::default() })?.into())
+}
+
+/// The parts of a file that these names select. It is `None` for a secret that is not decrypted.
+pub(crate) fn select(
+    request: Request<'_>,
+    context: Context,
+    names: &[String],
+) -> Result<Option<Selection>, Fault> {
+    let (path, reading) = (request.path, request.reading(context)?);
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let in_file = |diagnostic: Diagnostic| diagnostic.in_file(path.to_string_lossy());
+    let selection = files::select(path.parent().unwrap_or(path), &name, reading, names);
+    Ok(selection.map_err(in_file)?.map(|Selection { parts, notices }| Selection {
+        parts,
+        notices: notices.into_iter().map(in_file).collect(),
+    }))
 }
 
 /// As [`read`] or [`read_member`].
-pub(crate) fn load(request: Request<'_>, is_member: bool) -> Result<Loaded, Fault> {
-    let Request { path, prefix, options, limits, excluded, layer } = request;
-    let reading = Reading {
-        layer: layer.clone(),
-        ..Reading::new(options.clone(), prefix.to_owned(), Some(limits))?
-    };
+pub(crate) fn load(request: Request<'_>, context: Context) -> Result<Loaded, Fault> {
+    let Request { path, limits, excluded, layer, .. } = request;
+    let (is_member, reading) = (context.is_member, request.reading(context)?);
     let name = path.display().to_string();
     let prefix = reading.keys.key_above();
     let mut collector = Collector::new(prefix, limits);
@@ -121,8 +135,15 @@ pub(crate) fn load(request: Request<'_>, is_member: bool) -> Result<Loaded, Faul
     collector.finish(layer.advice)
 }
 
+impl Request<'_> {
+    fn reading(&self, context: Context) -> Result<Reading, Fault> {
+        let plain = Reading::new(self.options.clone(), self.prefix.to_owned(), Some(self.limits))?;
+        Ok(Reading { layer: self.layer.clone(), context, ..plain })
+    }
+}
+
 impl From<Loaded> for Files {
-    fn from(Loaded { values, notes, skipped }: Loaded) -> Self {
+    fn from(Loaded { values, notes, skipped, .. }: Loaded) -> Self {
         Self { values, notes: notes.iter().map(Diagnostic::to_string).collect(), skipped }
     }
 }
@@ -170,8 +191,12 @@ impl Collector {
                 self.files.skipped.push(Arc::clone(source));
                 return Ok(());
             }
-            Step::LeftOut { name, .. } if is_bookkeeping(&name) => return Ok(()),
             Step::LeftOut { name, kind } if file.ends_with(&name) => {
+                let is_quiet = is_bookkeeping(&name);
+                self.files.left_out.extend((kind != EMPTY_FOLDER).then_some(name));
+                if is_quiet {
+                    return Ok(());
+                }
                 Step::Note(format!("left out ({kind})").into())
             }
             Step::LeftOut { name, kind } => {
@@ -248,8 +273,6 @@ impl Collector {
 /// Whether a hidden name belongs to Git, SOPS, macOS or a mounted ConfigMap, and so cannot be content.
 fn is_bookkeeping(name: &str) -> bool {
     let name = name.rsplit('/').next().unwrap_or(name);
-    let is_mount = name == MOUNTED_DATA || name.starts_with("..20");
-    is_mount
-        || [".git", ".gitattributes", ".gitignore", ".gitkeep", ".sops.yaml", ".DS_Store"]
-            .contains(&name)
+    is_machinery(name)
+        || [".gitattributes", ".gitignore", ".gitkeep", ".sops.yaml", ".DS_Store"].contains(&name)
 }

@@ -4,8 +4,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ignore::gitignore::{Gitignore, GitignoreBuilder};
+use kvs_formats::import::{Part, References};
 
-use super::sops::Secrets;
+use super::sops::{Decryptions, Secrets};
 
 #[derive(Clone, Debug, Default)]
 pub struct Layer {
@@ -19,6 +20,19 @@ pub struct Layer {
     pub secrets: Secrets,
     /// What follows the errors of files that are no secrets.
     pub advice: &'static str,
+}
+
+/// The rest of what a deployment knows about a layer. [`Layer`] is released, and cannot get further fields.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Context {
+    /// Whether the layer is a file that is read as if its folder had no others, so that its name is a part of its keys.
+    pub(crate) is_member: bool,
+    /// The only part of that file that is read.
+    pub(crate) part: Option<Part>,
+    pub(crate) references: References,
+    /// Whether all files come from a Secret of Kubernetes, so that nobody sees what becomes of their values.
+    pub(crate) is_secret: bool,
+    pub(crate) decryptions: Decryptions,
 }
 
 /// The names by which files give keys.

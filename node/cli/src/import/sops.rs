@@ -1,16 +1,22 @@
 //! Files that [SOPS](https://getsops.io) has encrypted. Its own program decrypts them, so every kind of key works, and no
 //! plain text reaches a disk.
 
+use std::collections::HashMap;
 use std::io::{self, Write as _};
 use std::process::{Command, Output, Stdio};
-use std::thread;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::{fmt, thread};
 
 use kvs_formats::diagnostic::{Diagnostic, Remedy};
 use kvs_formats::import::checkout_fault;
-use kvs_formats::import::sops::{ENCRYPTED, is_encrypted, plain_value};
+use kvs_formats::import::sops::{
+    ENCRYPTED, is_ciphertext, is_encrypted, name_with_format, plain_value, restore_strings,
+    rounded_numbers,
+};
 use kvs_system::text;
 
 use super::files::Step;
+use crate::difference::looks_secret;
 
 const BYTE_ORDER_MARK: &str = "\u{feff}";
 
@@ -26,17 +32,53 @@ pub enum Secrets {
 }
 
 impl Secrets {
-    /// What to say if a file that is not decrypted is one of SOPS. Its readers would take `ENC[…]` for their password.
-    pub(super) fn remark(self, text: &str) -> Option<Step> {
-        is_encrypted(text).then(|| match self {
-            Self::Ordinary => Step::Note(
-                Diagnostic::new("it is encrypted with SOPS, and programs get its ciphertext")
-                    .with_remedy(Remedy::Decrypt),
-            ),
+    /// What to say if a file that is not decrypted is one of SOPS. Its readers would take `ENC[…]` for their password. It
+    /// `may_be_meant` if they can still decrypt it themselves.
+    pub(super) fn remark(self, text: &str, may_be_meant: bool) -> Option<Step> {
+        let undecrypted =
+            Diagnostic::new("it is encrypted with SOPS, and programs get its ciphertext")
+                .with_remedy(Remedy::Decrypt);
+        is_ciphertext(text).then(|| match self {
+            Self::Ordinary if may_be_meant => Step::Note(undecrypted),
+            Self::Ordinary => Step::Invalid(undecrypted),
             Self::Decrypted | Self::Skipped => Step::Invalid(
                 "it is encrypted with SOPS; to decrypt it, move it into a folder `secrets`".into(),
             ),
         })
+    }
+}
+
+/// The content of the files that were decrypted, by the hashes of their names and ciphertexts. Stages share files, and each
+/// run of `sops` can cost a request to a key service, or a touch of a hardware key.
+#[derive(Clone, Default)]
+pub(crate) struct Decryptions(Arc<Mutex<HashMap<blake3::Hash, Vec<u8>>>>);
+
+impl Decryptions {
+    /// Returns the content of a file.
+    pub(super) fn decrypt(&self, name: &str, bytes: &[u8]) -> Result<Vec<u8>, Diagnostic> {
+        let text = ciphertext(bytes)?;
+        let name = name_with_format(name.rsplit('/').next().unwrap_or(name), &text);
+        let hash =
+            blake3::Hasher::new().update(name.as_bytes()).update(b"/").update(bytes).finalize();
+        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(content) = known.get(&hash) {
+            return Ok(content.clone());
+        }
+        let content = match decrypt_text(&name, &text) {
+            // If a `.env` file had this mark when it was encrypted, it is a part of the first name.
+            Err(reason) if bytes.starts_with(BYTE_ORDER_MARK.as_bytes()) => {
+                decrypt_text(&name, &[BYTE_ORDER_MARK, &text].concat()).or(Err(reason))
+            }
+            result => result,
+        }?;
+        known.insert(hash, content.clone());
+        Ok(content)
+    }
+}
+
+impl fmt::Debug for Decryptions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Decryptions").finish_non_exhaustive()
     }
 }
 
@@ -55,39 +97,51 @@ fn ciphertext(bytes: &[u8]) -> Result<String, Diagnostic> {
 
 /// Refuses a file that certainly cannot be decrypted.
 pub(super) fn check_without_key(name: &str, bytes: &[u8]) -> Result<(), Diagnostic> {
-    let Some(place) = plain_value(name, &ciphertext(bytes)?) else { return Ok(()) };
+    let text = ciphertext(bytes)?;
+    let Some(place) = plain_value(&name_with_format(name, &text), &text) else { return Ok(()) };
     Err(format!(
         "{place}: the value is not encrypted, as if it was added by hand; remove it, and add it with `sops edit`"
     ).into())
 }
 
-/// Returns the content of a file.
-pub(super) fn decrypt(name: &str, bytes: &[u8]) -> Result<Vec<u8>, Diagnostic> {
-    let text = ciphertext(bytes)?;
-    match decrypt_text(name, &text) {
-        // If a `.env` file had this mark when it was encrypted, it is a part of the first name.
-        Err(reason) if bytes.starts_with(BYTE_ORDER_MARK.as_bytes()) => {
-            decrypt_text(name, &[BYTE_ORDER_MARK, &text].concat()).or(Err(reason))
-        }
-        result => result,
-    }
+/// The notice about numbers whose digits were lost when the file was encrypted.
+pub(super) fn rounded(encrypted: &[u8], content: &[u8]) -> Option<Diagnostic> {
+    rounded_numbers(&ciphertext(encrypted).ok()?, str::from_utf8(content).ok()?)
 }
 
-/// Refuses a variable that SOPS means otherwise than it would be read, since no plan shows what has become of a password.
-/// SOPS has no comments within a line, and writes a line break as `\n`.
+/// Refuses a variable that SOPS or Kubernetes means otherwise than it would be read, since no plan shows what has become of a
+/// password. Neither has comments within a line, and SOPS writes a line break as `\n`.
 pub(super) fn check_variables(content: &[u8]) -> Result<(), Diagnostic> {
-    let is_ambiguous = |line: &str| {
-        let value =
-            line.split_once('=').filter(|_| !line.starts_with('#')).map_or("", |(_, value)| value);
-        !value.trim_start().starts_with(['"', '\''])
-            && [" #", "\t#", "\\n"].iter().any(|sign| value.contains(sign))
-    };
-    let Some(at) = String::from_utf8_lossy(content).lines().position(is_ambiguous) else {
+    let text = text::decode(content).unwrap_or_default();
+    let is_ambiguous = |value: &str| [" #", "\t#", "\\n"].iter().any(|sign| value.contains(sign));
+    let Some((line, ..)) = unquoted(&text).find(|(.., value)| is_ambiguous(value)) else {
         return Ok(());
     };
-    let cause =
-        "` #` and line breaks are ambiguous here; put the value in double quotes with `sops edit`";
-    Err(Diagnostic::new(cause).at_line(at as u64 + 1))
+    let cause = "` #` and line breaks are ambiguous here; put the value in double quotes, and a comment on a line of its own";
+    Err(Diagnostic::new(cause).at_line(line))
+}
+
+/// The notice for a `.env` file that is not known to have only secrets. A comment usually has a space after its sign.
+pub(super) fn cut_passwords(text: &str, is_marked: bool) -> Option<Diagnostic> {
+    let is_cut = |value: &str| {
+        let comment = value.split_once(" #").or_else(|| value.split_once("\t#"));
+        comment.is_some_and(|(_, rest)| !rest.starts_with(char::is_whitespace))
+    };
+    let cut =
+        unquoted(text).filter(|(_, name, it)| is_cut(it) && (is_marked || looks_secret(name)));
+    let lines: Vec<_> = cut.map(|(line, ..)| line).collect();
+    let cause = "` #` begins a comment here, but not for Kubernetes or `docker run`; if it is a part of a password, put the \
+                 value in double quotes";
+    (!lines.is_empty()).then(|| Diagnostic::new(cause).at_lines(lines))
+}
+
+/// The line, the name and the value of each variable without quotation marks.
+fn unquoted(text: &str) -> impl Iterator<Item = (u64, &str, &str)> {
+    let lines = text.lines().zip(1..).filter(|(line, _)| !line.trim_start().starts_with('#'));
+    lines.filter_map(|(line, number)| {
+        let (name, value) = line.split_once('=')?;
+        (!value.trim_start().starts_with(['"', '\''])).then_some((number, name, value))
+    })
 }
 
 /// Refuses a line that may be only a password. It would become the name of a key, and names are never hidden.
@@ -103,8 +157,7 @@ pub(super) fn check_properties(content: &[u8]) -> Result<(), Diagnostic> {
     };
     let text = text::decode(content).unwrap_or_default();
     let Some(at) = text.lines().map(str::trim_start).position(is_bare) else { return Ok(()) };
-    Err(Diagnostic::new("it has no `=` or `:`; write it as NAME=VALUE with `sops edit`")
-        .at_line(at as u64 + 1))
+    Err(Diagnostic::new("it has no `=` or `:`; write it as NAME=VALUE").at_line(at as u64 + 1))
 }
 
 /// The extension of `name` selects the format. The errors of `sops` can quote values and their hashes, so only its exit code
@@ -116,6 +169,9 @@ fn decrypt_text(name: &str, ciphertext: &str) -> Result<Vec<u8>, Diagnostic> {
         )
     })?;
     Err(match status.code() {
+        Some(0) if matches!(name.rsplit_once('.'), Some((_, "yaml" | "yml"))) => {
+            return Ok(restore_strings(ciphertext, &String::from_utf8_lossy(&stdout))?.into_bytes());
+        }
         Some(0) => return Ok(stdout),
         Some(128) => "`sops` has no key that decrypts it; provide one, such as with SOPS_AGE_KEY_FILE, or use `kvs plan \
                       --skip-secrets`".into(),
@@ -207,6 +263,8 @@ mod tests {
                        prop_assert!(is_encrypted(&surrounded));
                        prop_assert!(!is_encrypted(&surrounded.replace("mac", "other")));
                        prop_assert!(!is_encrypted(&surrounded.replace("sops", "other")));
+                       let extension = file.trim_start_matches('a');
+                       prop_assert_eq!(name_with_format("a.enc", &text), format!("a.enc{extension}"));
                        let error = check_without_key(file, text.as_bytes()).err();
                        prop_assert_eq!(error.is_some(), value == plain, "{}", text);
                        let all = format!("{error:?}");

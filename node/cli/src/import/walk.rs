@@ -7,13 +7,16 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use kvs_formats::diagnostic::Diagnostic;
-use kvs_formats::export::VERBATIM_LIST;
+use kvs_formats::export::{VERBATIM_LIST, is_leftover};
 use kvs_system::text::escaped;
 
 use super::boundary::Boundary;
 use super::files::Step;
 use super::reading::Reading;
 
+/// The link that Kubernetes replaces to change all files of a mounted ConfigMap at once.
+pub(super) const MOUNTED_DATA: &str = "..data";
+pub(super) const EMPTY_FOLDER: &str = "empty folder";
 /// The most links to folders. Folders that each have two links to the next one would otherwise take forever.
 const MAX_FOLDER_LINKS: usize = 10_000;
 /// How many entries a strict reading lists for each key that it may have. Folders and hidden files give no keys.
@@ -36,10 +39,13 @@ pub(super) fn list(
     verbatim: &HashSet<String>,
 ) -> io::Result<Vec<Listed>> {
     let root = root.canonicalize()?;
+    let with_folders = verbatim.iter().flat_map(|path| {
+        path.match_indices('/').map(|(end, _)| &path[..end]).chain([path.as_str()])
+    });
     let mut walk = Walk {
         reading,
         excluded,
-        verbatim,
+        named: with_folders.chain(only.and_then(OsStr::to_str)).collect(),
         boundary: Boundary::around(&root)?,
         open: Vec::new(),
         listed: Vec::new(),
@@ -58,8 +64,9 @@ pub(super) fn list(
 struct Walk<'a> {
     reading: &'a Reading,
     excluded: &'a [PathBuf],
-    /// The files that are read even if they look like leftovers.
-    verbatim: &'a HashSet<String>,
+    /// The files and folders that a person or an export has listed. They are read even if they are hidden, or look like
+    /// leftovers.
+    named: HashSet<&'a str>,
     boundary: Boundary,
     /// The folders that are being listed, without symbolic links.
     open: Vec<PathBuf>,
@@ -114,8 +121,8 @@ impl Walk<'_> {
         if layer.ignored.matches(&layer.folder.join(name), entry.path().is_dir()) {
             return Ok(None);
         }
-        // This includes `..data` of a mounted ConfigMap. Its items are read through the links beside it.
-        if entry.file_name().as_encoded_bytes().starts_with(b".") {
+        let own = name.rsplit('/').next().unwrap_or(name);
+        if own.starts_with('.') && (is_machinery(own) || !self.named.contains(name)) {
             if name != VERBATIM_LIST {
                 self.leave_out(name, "hidden file");
             }
@@ -152,7 +159,7 @@ impl Walk<'_> {
         let entries = self.entries_of(&path)?;
         // Git has no empty folders, except for submodules that were not checked out.
         if entries.is_empty() && self.reading.is_strict() {
-            self.leave_out(name, "empty folder");
+            self.leave_out(name, EMPTY_FOLDER);
         }
         Ok((path, entries))
     }
@@ -172,7 +179,7 @@ impl Walk<'_> {
 
     /// An import reads all leftovers, since the export of an earlier release may have written keys with such names.
     fn file(&mut self, name: &str) {
-        if is_leftover(name) && !self.verbatim.contains(name) {
+        if is_leftover(name) && !self.named.contains(name) {
             if self.reading.is_strict() {
                 return self.leave_out(name, "backup or system file");
             }
@@ -199,11 +206,7 @@ fn resolve(link: &Path) -> io::Result<PathBuf> {
     })
 }
 
-/// Whether editors, merge tools or file managers create files with the name that ends this path.
-pub(crate) fn is_leftover(path: &str) -> bool {
-    let name = path.rsplit('/').next().unwrap_or(path).to_ascii_lowercase();
-    ["~", ".bak", ".orig", ".rej", ".swp", ":zone.identifier"].iter().any(|end| name.ends_with(end))
-        || name.starts_with('#') && name.ends_with('#')
-        || name.starts_with("~$")
-        || ["thumbs.db", "desktop.ini"].contains(&name.as_str())
+/// Whether a name belongs to Git or to a mounted ConfigMap, whose items are read through the links beside it.
+pub(super) fn is_machinery(name: &str) -> bool {
+    name == ".git" || name == MOUNTED_DATA || name.starts_with("..20")
 }

@@ -1,4 +1,4 @@
-//! The advice that differs between a command and a `KvsConfigMap`.
+//! The advice that differs between an import, a deployment by a command, and a `KvsConfigMap`.
 
 use super::Audience;
 
@@ -13,6 +13,10 @@ pub enum Remedy {
     Decimal,
     AmbiguousDecimal,
     Parse,
+    /// A `.env` file has references to variables.
+    Expand,
+    /// A file has several documents.
+    Select,
     Stage,
     AllowMassDelete,
     AllowWiderAccess,
@@ -59,6 +63,19 @@ impl Remedy {
             Self::Parse => {
                 either("--parse converts them", "`merge: true` in kvs-apply.yaml converts them")
             }
+            Self::Expand if audience == Audience::Import => {
+                "write its value instead, unless that is meant".to_owned()
+            }
+            Self::Expand => {
+                "set `read.expand` in kvs-apply.yaml to true to replace it by an earlier variable of the file, or to false to \
+                 keep it".to_owned()
+            }
+            Self::Select if audience == Audience::Import => {
+                "import each document from a file of its own".to_owned()
+            }
+            Self::Select => {
+                "choose among the documents of Spring with `select` in kvs-apply.yaml".to_owned()
+            }
             Self::Stage => either("name one with --stage", "name one in spec.apply.stage"),
             Self::AllowMassDelete => either(
                 "check the folder and the prefix, or add --allow-mass-delete",
@@ -90,7 +107,9 @@ mod tests {
             Remedy::KeyColumn(_) => Remedy::Decimal,
             Remedy::Decimal => Remedy::AmbiguousDecimal,
             Remedy::AmbiguousDecimal => Remedy::Parse,
-            Remedy::Parse => Remedy::Stage,
+            Remedy::Parse => Remedy::Expand,
+            Remedy::Expand => Remedy::Select,
+            Remedy::Select => Remedy::Stage,
             Remedy::Stage => Remedy::AllowMassDelete,
             Remedy::AllowMassDelete => Remedy::AllowWiderAccess,
             Remedy::AllowWiderAccess => Remedy::Repeat,
@@ -108,7 +127,7 @@ mod tests {
                 ["--", "sops", "command"].iter().all(|word| !advice.contains(word)),
                 "{advice}"
             );
-            assert_ne!(remedy.advice(Audience::Command).unwrap(), advice);
+            assert_ne!(remedy.advice(Audience::Import).unwrap(), advice);
         }
     }
 }

@@ -165,7 +165,9 @@ fn an_archive_has_no_name_that_leads_elsewhere() {
     for name in [".hidden", "console", "host:80"] {
         archive.add(name, item(name, "1")).unwrap().unwrap();
     }
-    assert_eq!(zip::ZipArchive::new(io::Cursor::new(archive.finish().unwrap())).unwrap().len(), 3);
+    let mut zip = zip::ZipArchive::new(io::Cursor::new(archive.finish().unwrap())).unwrap();
+    assert_eq!(zip.len(), 4);
+    assert_eq!(io::read_to_string(zip.by_name(VERBATIM_LIST).unwrap()).unwrap(), ".hidden\n");
 }
 
 #[test]

@@ -5,12 +5,15 @@
 //! read whole.
 
 mod bounded;
+mod comments;
 mod content;
 mod detect;
+mod differences;
 mod document;
 mod exports;
 mod lines;
 mod manifest;
+mod parts;
 mod position;
 pub mod sops;
 mod stored;
@@ -25,11 +28,15 @@ use std::{io, iter};
 
 use serde_json::value::RawValue;
 
+pub use self::comments::without_comments;
 pub(super) use self::content::object;
 pub use self::content::{Content, members, quoted};
+pub use self::differences::differences;
+pub use self::parts::{Part, Selection, select};
 pub use self::position::Position;
 pub use self::stored::{Syntax, checkout_fault, first_repeated_name};
 pub use self::table::Decimal;
+pub use self::variables::{References, expand_references};
 pub use self::yaml::{is_empty_yaml, old_boolean};
 use kvs_system::text::TextReader;
 
@@ -174,7 +181,7 @@ pub(crate) fn read<'a>(format: Format, mut text: TextReader<'a>, options: &Optio
         Format::Redis => return checked(document::redis(text)),
         Format::Env => return checked(variables::env(text)),
         Format::Properties => return checked(variables::properties(text)),
-        Format::Json if options.split && document::is_object(&mut text) => {
+        Format::Json if options.split && document::is_plain_object(&mut text) => {
             return checked(document::split(text));
         }
         Format::Kubernetes => {
@@ -182,7 +189,7 @@ pub(crate) fn read<'a>(format: Format, mut text: TextReader<'a>, options: &Optio
                 Ok(Box::new(manifest::read(text, options.max_expansion)?.into_iter().map(Ok)))
             });
         }
-        Format::Kvs | Format::Json => &document::json,
+        Format::Kvs | Format::Json => &document::json_with_comments,
         Format::Yaml => &|text| document::yaml(text, options.max_expansion),
         Format::Toml => &document::toml,
     };

@@ -8,12 +8,15 @@
 //! | `intents/{prefix}/{id}` | [`StoredIntent`], and what its check needs of instances | with the deployment |
 //! | `schemas/{prefix}/{id}` | a list of [`ReplacedSchema`] | with a deployment that changes schemas |
 //! | `checks/{prefix}/{id}` | [`CheckResult`] | once it is undone, since its state then no longer shows the result |
+//! | `reversals/{prefix}/{id}` | `ReversalRecord` | with a rollback or an undo; only the latest ones stay |
+//! | `holds/{prefix}/{id}` | the same | with one that has a hold; deleted when that ends |
 //! | `receipts/{prefix}/{node}` | [`DeploymentReceipt`] | by that node |
 //!
 //! A prefix may be too long for a key, so its hash stands for it. An entry cannot gain fields, because nodes of release
 //! 0.3 drop them when they change its state.
 
 mod intent;
+mod reversal;
 
 use std::collections::BTreeMap;
 
@@ -27,9 +30,11 @@ use kvs_edge::delivery::Confirmed;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
-pub use self::intent::IntentRecord;
 pub use self::intent::{Basis, ReplacedSchema, StoredIntent};
+#[doc(hidden)]
+pub use self::intent::{IntentRecord, Provenance};
+#[doc(hidden)]
+pub use self::reversal::{ReversalRecord, StoredReversal};
 use super::{ContentHash, View, versions_in};
 use crate::store::StoreError;
 

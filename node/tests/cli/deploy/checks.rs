@@ -283,6 +283,7 @@ fn a_rollback_to_undone_or_unchecked_values_warns() {
     prints(&rollback(0), ["have not passed their check"]);
     shop.kvs("deployment status shop").code(5);
     prints(&rollback(2), ["was undone"]);
-    rollback(1).stderr("");
+    let overwriter = "kvs: the next apply to shop will overwrite this, unless its files are corrected; --hold prevents that\n";
+    rollback(1).stderr(overwriter);
     shop.run("deployment status shop");
 }

@@ -6,25 +6,28 @@ use serde_json::{Value, json};
 use super::{Shop, json_lines, prints};
 use crate::support::{Machine, stderr};
 
-const LAYERS: &str = "stages: [{prefix: shop, from: [base, prod]}]\n";
-const MERGED: &str = "merge: true\n";
-const SPLIT: &str = "read: {split: true}\n";
+pub(super) const LAYERS: &str = "stages: [{prefix: shop, from: [base, prod]}]\n";
+pub(super) const MERGED: &str = "merge: true\n";
+pub(super) const SPLIT: &str = "read: {split: true}\n";
 
 impl Shop {
     /// Its address is invalid, so any request would fail.
-    fn without_node<const N: usize>(manifest: &[&str], files: [(&str, &str); N]) -> Self {
+    pub(super) fn without_node<const N: usize>(
+        manifest: &[&str],
+        files: [(&str, &str); N],
+    ) -> Self {
         let shop = Self { machine: Machine::new(), url: "::".to_owned() };
         shop.write([("kvs-apply.yaml", &manifest.concat())]);
         shop.write(files);
         shop
     }
 
-    fn offline(&self) -> Assert {
+    pub(super) fn offline(&self) -> Assert {
         self.kvs("plan config --offline --json")
     }
 
     /// The values by their keys.
-    fn values(&self) -> Value {
+    pub(super) fn values(&self) -> Value {
         let entry = |line: &Value| {
             (
                 line["key"].as_str().unwrap().to_owned(),
@@ -99,6 +102,51 @@ fn a_layer_can_have_another_name() {
 }
 
 #[test]
+fn a_layer_can_select_sections_or_the_documents_of_profiles() {
+    let toml = "[default]\nport = 1\nhost = 'a'\n[production]\nport = 2\n[test]\nport = 'x'\n";
+    let yaml = "port: 1\nhost: a\n---\nspring.config.activate.on-profile: production\nport: 2\n\
+                ---\nspring.config.activate.on-profile: test\nport: x\n";
+    let json = "{ // All\n\"default\": {\"port\": 1, \"host\": \"a\"},\n\"production\": {\"port\": 2},\n\"test\": {\"port\": \"x\"}}";
+    for (file, text, line) in [("app.toml", toml, 7), ("app.yaml", yaml, 8), ("app.json", json, 4)]
+    {
+        let with = |name: &str| {
+            let stages = format!(
+                "stages: [{{prefix: shop, from: [{{path: {file}, select: [default, {name}]}}]}}]"
+            );
+            let schema = ("schema.yaml", "properties: {port: {type: integer}}");
+            Shop::without_node(
+                &[MERGED, "schemas: {app: schema.yaml}\n", &stages],
+                [(file, text), schema],
+            )
+        };
+        assert_eq!(with("production").values(), json!({"shop/app": {"port": 2, "host": "a"}}));
+        with("production").offline().stderr("");
+        prints(
+            &with("test").offline().code(1),
+            [&format!("{file}: line {line}: shop/app violates")],
+        );
+        prints(&with("prod").offline().code(1), [file, "prod"]);
+    }
+    let shop = Shop::without_node(&[MERGED, "stages: [{prefix: shop}]"], [("app.yaml", yaml)]);
+    prints(&shop.offline().code(1), ["line 3: another document", "`select`"]);
+}
+
+#[test]
+fn a_reference_is_replaced_only_on_request_and_never_by_a_variable_of_the_machine() {
+    let with = |read: &str, text| {
+        Shop::without_node(&[MERGED, "stages: [{prefix: shop}]\n", read], [("a.env", text)])
+    };
+    let text = "NAME=Shop\nFROM=\"${NAME}\"";
+    prints(&with("", text).offline().success(), ["a.env: line 2: a reference", "`read.expand`"]);
+    for (read, value) in [("read: {expand: true}", "Shop"), ("read: {expand: false}", "${NAME}")] {
+        assert_eq!(with(read, text).values()["shop/a/FROM"], value);
+        with(read, text).offline().stderr("");
+    }
+    let of_machine = with("read: {expand: true}", "A=${KVS_SERVER}").offline().code(1);
+    prints(&of_machine, ["line 1: it refers to a variable that no earlier line sets"]);
+}
+
+#[test]
 fn an_override_that_would_have_no_effect_is_reported() {
     let files = [("base/app/debug.yaml", "enabled: true"), ("prod/app.yaml", "debug: false")];
     for (fields, code) in [(MERGED, 1), ("read: {parse: true}", 0), (SPLIT, 0)] {
@@ -107,7 +155,7 @@ fn an_override_that_would_have_no_effect_is_reported() {
     }
     let shop = Shop::without_node(
         &[LAYERS, MERGED],
-        [("base/a.yaml", "on: true"), ("prod/a.yaml", "\non: no")],
+        [("base/a.yaml", "'on': true"), ("prod/a.yaml", "\n'on': no")],
     );
     assert!(
         stderr(&shop.offline())

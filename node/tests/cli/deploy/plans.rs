@@ -55,7 +55,7 @@ fn wrong_usage_and_a_missing_node_have_their_exit_codes() {
 fn an_invalid_file_stops_everything() {
     let shop = Shop::applied();
     shop.write([("tax", "7"), ("new.json", "{\n\"a\": 1,\n}")]);
-    prints(&shop.apply("").code(1), ["config/new.json", "line 3"]);
+    prints(&shop.apply("").code(1), ["config/new.json: line 2: JSON has no trailing commas"]);
     assert_eq!(shop.get("shop/tax"), "19");
 }
 

@@ -224,8 +224,39 @@ fn each_mistake_names_its_file_and_stops_all_stages() {
     assert_eq!(shop.admin("export"), "");
 
     shop.manifest("merge: true\n");
-    prints(&shop.with_key(apply).success(), [FILE, "programs get its ciphertext"]);
-    assert!(shop.admin("get shop/secrets/db").contains("ENC["));
+    prints(&shop.with_key(apply).code(1), ["db.yaml", "programs get its ciphertext"]);
+}
+
+#[test]
+#[ignore = "needs sops"]
+fn sops_runs_once_for_each_file_and_its_passwords_stay_text() {
+    let shop = Shop::with_secrets("");
+    let passwords = json!({"hex": "0x9f86d081884c7d659a2feaa0c55ad015", "random": "52918e73061"});
+    shop.encrypt("base/secrets/odd.yaml", &passwords.to_string());
+    let counting = r#"mkdir bin; printf '#!/bin/sh\necho >>runs; exec %s "$@"' "$(command -v sops)" >bin/sops; chmod +x bin/sops"#;
+    shop.shell(counting).assert().success();
+    let mut apply = shop.command("apply config --yes --local node1");
+    apply.env("SOPS_AGE_KEY", PRIVATE_KEY).env("PATH", shop.machine.path("bin")).assert().success();
+    assert_eq!(fs::read_to_string(shop.machine.path("runs")).unwrap().lines().count(), 3);
+    assert_eq!(shop.admin("get shop/secrets/odd").parse::<Value>().unwrap(), passwords);
+}
+
+#[test]
+#[ignore = "needs sops"]
+fn the_content_of_a_file_shows_how_it_was_encrypted_and_its_other_name_how_it_is_parsed() {
+    let shop = Shop::with_secrets("");
+    let layer = "{path: production.env.enc, as: secrets/app.env}";
+    shop.write([(
+        "kvs-apply.yaml",
+        &format!("{MANIFEST}stages: [{{prefix: shop, from: [{layer}]}}]"),
+    )]);
+    for (name, password) in [("a.env", "plum7-1"), ("a.bin", "plum7-2")] {
+        shop.encrypt(name, &format!("A={password}\n"));
+        shop.shell(&format!("mv config/{name} config/production.env.enc")).assert().success();
+        shop.without_sops("plan config --skip-secrets").success();
+        shop.with_key("apply config --yes").success();
+        assert_eq!(shop.admin("get shop/secrets/app/A").trim_end(), password);
+    }
 }
 
 #[test]
@@ -258,4 +289,24 @@ fn each_format_gives_its_value_also_from_a_checkout_on_windows() {
             value.parse::<Value>().is_ok_and(|json| stored.parse().ok() == Some(json));
         assert!(is_same_json || stored.trim_end() == value, "{key}: {stored:?}");
     }
+}
+
+#[test]
+#[ignore = "needs sops"]
+fn a_document_schema_requires_the_file_of_a_skipped_secret_but_not_its_fields() {
+    let shop = Shop::with_secrets("");
+    let schema = |file| {
+        format!(
+            "properties: {{secrets: {{required: [{file}], properties: {{db: {{required: [pin]}}}}}}}}"
+        )
+    };
+    shop.manifest(&format!("{MANIFEST}document_schema: app.yaml\n"));
+    shop.write([("app.yaml", &schema("db"))]);
+    shop.without_sops("plan config --skip-secrets").success();
+    prints(
+        &shop.with_key("plan config").code(1),
+        ["base/secrets/db.yaml", r#""pin" is a required"#],
+    );
+    shop.write([("app.yaml", &schema("mail"))]);
+    prints(&shop.without_sops("plan config --skip-secrets").code(1), [r#""mail" is a required"#]);
 }

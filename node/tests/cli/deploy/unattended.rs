@@ -1,6 +1,6 @@
 //! The apply that the operator runs for a folder.
 
-use kvs_cli::deploy::unattended::{Outcome, Permitted, Request};
+use kvs_cli::deploy::unattended::{Outcome, Permitted, Provider, Request};
 use kvs_client::Client;
 
 use super::{Shop, prints};
@@ -75,4 +75,67 @@ fn a_renamed_secret_does_not_escape_its_mode() {
     let outcome = apply(&shop, manifest, &request(Permitted::Everything));
     assert!(matches!(&outcome, Outcome::Refused(text) if text.contains(reason)), "{outcome:?}");
     prints(&shop.apply("").success(), ["applies to no key"]);
+}
+
+const CIPHER: &str = "ENC[AES256_GCM,data:Yg==,iv:KS==,tag:R+==,type:str]";
+
+fn encrypted() -> String {
+    format!("PASSWORD={CIPHER}\nsops_age=a\\nb\nsops_mac={CIPHER}\nsops_version=3\n")
+}
+
+#[track_caller]
+fn is_refused(outcome: &Outcome, reason: &str) {
+    assert!(matches!(outcome, Outcome::Refused(text) if text.contains(reason)), "{outcome:?}");
+}
+
+#[test]
+fn a_file_that_nobody_has_decrypted_replaces_no_password() {
+    let everything = request(Permitted::Everything);
+    for (manifest, name, text) in [
+        ("merge: true", "db.env", encrypted()),
+        ("", "db.env", encrypted()),
+        ("", "pin", CIPHER.into()),
+    ] {
+        let shop = Shop::new();
+        shop.write([(name, &text)]);
+        is_refused(&apply(&shop, manifest, &everything), "let Flux or Argo CD decrypt it");
+        shop.write([(name, "PASSWORD=plum7")]);
+        shop.apply("").success();
+        shop.write([(name, &text)]);
+        is_refused(&apply(&shop, manifest, &everything), name);
+        prints(&shop.apply("").code(1), [name, "encrypted with SOPS"]);
+        assert!(!shop.run("export shop").contains("RU5D") && shop.listed("shop", "id").len() == 1);
+    }
+}
+
+#[test]
+fn a_whole_file_may_stay_encrypted() {
+    let shop = Shop::new();
+    shop.write([("db.env", &encrypted())]);
+    prints(&shop.apply("").success(), ["programs get its ciphertext"]);
+    shop.write([("db.env", &(encrypted() + "#")), ("new.env", &encrypted())]);
+    let outcome = apply(&shop, "read: {verbatim: [new.env]}", &request(Permitted::Everything));
+    assert!(matches!(outcome, Outcome::Equal { changed: true, .. }), "{outcome:?}");
+}
+
+#[test]
+fn the_repair_of_keys_with_ciphertext_is_no_mass_delete() {
+    let shop = Shop::new();
+    let file = shop.machine.file("db.env", &encrypted());
+    shop.run(&format!("import {} --under shop/db", file.display()));
+    shop.write([("db.env", "PASSWORD=plum7")]);
+    let outcome = apply(&shop, "merge: true", &request(Permitted::Everything));
+    assert_eq!(shop.run("ls shop/db"), "PASSWORD\n", "{outcome:?}");
+}
+
+#[test]
+fn a_password_is_not_silently_cut_at_a_number_sign() {
+    let shop = Shop::new();
+    shop.write([("kvs-apply.yaml", "merge: true"), ("db.env", "A=1 #one\nPASSWORD=Tr0ub #4dor")]);
+    let client = Client::new(&shop.url, None).unwrap();
+    let of_secret = Provider { is_secret: true, ..Provider::default() };
+    let report =
+        request(Permitted::Everything).run_for(of_secret, &shop.machine.path("config"), &client);
+    is_refused(&report.outcome, "db.env: line 1: ` #` and line breaks are ambiguous");
+    prints(&shop.plan("").success(), ["db.env: line 2: ` #` begins a comment"]);
 }

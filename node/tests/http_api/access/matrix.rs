@@ -53,9 +53,8 @@ fn example(route: &Route, token: &str, is_member: bool) -> Example {
         "preview_rollback" | "rollback" => (("?to=1", String::new()), 200),
         "deploy" => (("?dry_run", r#"{"id":"d-2","previous":"d-1"}"#.to_owned()), 200),
         "patch_deployment" => (("", r#"{"state":"applied"}"#.to_owned()), 200),
-        "list_deployments" | "read_deployment" | "release_prefix" | "read_delivery" => {
-            (nothing(), 200)
-        }
+        "list_deployments" | "read_deployment" | "release_prefix" | "read_delivery"
+        | "lift_holds" => (nothing(), 200),
         "read_roll_call" => (("?id=c-1", String::new()), 404),
         "answer_roll_call" => (
             ("", r#"{"instances":[{"name":"a","prefixes":["home"],"state":"failed"}]}"#.to_owned()),
@@ -64,7 +63,7 @@ fn example(route: &Route, token: &str, is_member: bool) -> Example {
         "erase_history" => (("?dry_run", String::new()), 200),
         "set_quota" => (("", r#"{"max_keys":1000}"#.to_owned()), 204),
         "set_retention" => (("", r#"{"period":"1d"}"#.to_owned()), 204),
-        "set_schema" | "validate_value" => (("", "{}".to_owned()), 200),
+        "set_schema" | "validate_value" | "check_reversals" => (("", "{}".to_owned()), 200),
         "invite_edge" => (("", r#"{"pull":["home"]}"#.to_owned()), 200),
         "update_edges" => (("", r#"{"pattern":"*","add_pull":["home"]}"#.to_owned()), 200),
         "create_enrolment" => {
@@ -109,6 +108,7 @@ fn example(route: &Route, token: &str, is_member: bool) -> Example {
         "create_user" | "create_group" => (("", r#"{"name":"new"}"#.to_owned()), 201),
         "update_user" | "update_group" => (("", r#"{"scopes":["read"]}"#.to_owned()), 200),
         "create_token" | "rotate_token_keys" | "start_roll_call" => (("", "{}".to_owned()), 201),
+        "read_group_id" => (("?key=home/x", String::new()), 200),
         "explain" => (("?key=home/x&action=read", String::new()), 200),
         other => panic!("the route {other} has no example here: say how it is called rightly"),
     };
@@ -333,6 +333,8 @@ const SCOPED: &[&str] = &[
     "patch_deployment",
     "release_prefix",
     "read_delivery",
+    "check_reversals",
+    "lift_holds",
     "start_roll_call",
     "read_roll_call",
     "erase_history",

@@ -8,8 +8,9 @@ use crate::ready::ReadyCondition;
 use crate::status::time;
 
 /// The reasons that waiting does not end. Flux and Helm take the condition `Stalled` for a failure.
-const REFUSALS: [&str; 7] = [
+const REFUSALS: [&str; 8] = [
     "Refused",
+    "Held",
     "KeysTaken",
     "KeyMissing",
     "InvalidName",

@@ -483,9 +483,12 @@ fn a_refused_source_is_stalled_and_not_delivered_but_keeps_its_last_deployment()
             assert_eq!(true_conditions(&status), conditions);
             of.status = Some(status);
         }
-        for (reason, conditions) in
-            [("Refused", &["Stalled"][..]), ("ObjectAbsent", &[]), ("ClusterUnreachable", &[])]
-        {
+        for (reason, conditions) in [
+            ("Refused", &["Stalled"][..]),
+            ("Held", &["Stalled"]),
+            ("ObjectAbsent", &[]),
+            ("ClusterUnreachable", &[]),
+        ] {
             let status = status(&of, &ReadyCondition::not_ready(reason, ""), None, NOW);
             assert_eq!(true_conditions(&status), conditions);
             assert_eq!(status.deployment.as_ref().unwrap().id, "d-1");

@@ -1,7 +1,10 @@
-//! `/kv/{prefix}/_deployments`, `_deployment` and `_delivery`.
+//! `/kv/{prefix}/_deployments`, `_deployment`, `_delivery`, `_reversals` and `_holds`.
 
 use http::StatusCode;
-use kvs_client::full::{Delivery, Deployment, DeploymentDetails, DeploymentRequest};
+use kvs_client::full::{
+    Delivery, Deployment, DeploymentDetails, DeploymentRequest, Reversal, ReversalReport,
+    ReversalRequest,
+};
 use kvs_client::{DeploymentPatch, DeploymentPreview, Page, RefusedChange};
 use kvs_core::Prefix;
 use kvs_storage::records::Cursor as _;
@@ -10,11 +13,11 @@ use utoipa::openapi::schema::{AdditionalProperties, ObjectBuilder};
 use super::keys::batch::parse;
 use crate::http::handler::response::{json, json_with_status, json_within};
 use crate::http::handler::{acks, json_body};
-use crate::http::openapi::describe::{Description, JSON, one_of, switch, text_like};
+use crate::http::openapi::describe::{Description, JSON, one_of, switch, text, text_like};
 use crate::http::{Call, HandlerResult, Problem};
-use crate::operations::deployment::deploy::{Deployed, Request};
+use crate::operations::deployment::deploy::{Deployed, Preview, Request};
 use crate::operations::deployment::list::{self, Listing, Position};
-use crate::operations::deployment::{delivery, state};
+use crate::operations::deployment::{delivery, holds, state};
 use crate::operations::values::offload_if_large;
 
 pub(crate) async fn deploy(mut call: Call, prefix: Prefix) -> HandlerResult {
@@ -27,16 +30,18 @@ pub(crate) async fn deploy(mut call: Call, prefix: Prefix) -> HandlerResult {
     let (fields, items) = offload_if_large(&call, call.body.len(), parse).await??;
     let request = Request::new(&call, prefix, (fields, &items), &call.body)?;
     if is_dry_run {
-        let (changes, refused) = request.preview(&call, items, acks).await?;
+        let Preview { changes, refused, held } = request.preview(&call, items, acks).await?;
         let refusals = refused.into_iter().map(|(key, error)| RefusedChange {
             key: key.to_string(),
             problem: Problem::from(error).view(None),
         });
-        return json(&DeploymentPreview { changes, refusals: refusals.collect() });
+        let held = held.into_iter().map(|it| RefusedChange { problem: it.view(), key: it.key });
+        return json(&DeploymentPreview { changes, refusals: held.chain(refusals).collect() });
     }
     let (status, deployment, acks) = match request.execute(&call, items, acks).await? {
         Deployed::Now(deployment, acks) => (StatusCode::CREATED, deployment, acks),
         Deployed::Before(deployment, acks) => (StatusCode::OK, deployment, acks),
+        Deployed::Held(held) => return Ok(held.response()),
     };
     Ok(acks::wait(&call, acks, json_with_status(status, &deployment)?).await)
 }
@@ -145,6 +150,42 @@ pub(crate) fn describe_delivery(operation: Description) -> Description {
         .details("Nodes pass on what they and their edges confirm at most every two seconds.")
         .query("verify", switch(), verify)
         .answers::<Delivery>(200, "What this node has heard so far.")
+}
+
+pub(crate) async fn reversals(call: Call, prefix: Prefix) -> HandlerResult {
+    call.query.finish()?;
+    json_body::expect_json(&call, &[], "application/json")?;
+    let (node, text) = (call.node.clone(), call.body.clone());
+    let parse = move || parse::planned(&text, node.database().settings());
+    let items = offload_if_large(&call, call.body.len(), parse).await??;
+    json(&holds::report(&call, prefix, items).await?)
+}
+
+pub(crate) fn describe_reversals(operation: Description) -> Description {
+    operation
+        .summary("Finds the rollbacks and undos that a planned deployment would reverse")
+        .details("It writes nothing, and ignores the keys that the caller may not read.")
+        .takes_json::<ReversalRequest>()
+        .answers::<ReversalReport>(200, "What the changes would mean.")
+        .refuses(&[422])
+}
+
+pub(crate) async fn lift(mut call: Call, prefix: Prefix) -> HandlerResult {
+    let id = call.query.take("id");
+    let acks = acks::of_parameter(&mut call).await?;
+    let lifted = holds::lift(&call, prefix, id).await?;
+    Ok(acks::wait(&call, acks, json(&lifted)?).await)
+}
+
+pub(crate) fn describe_lift(operation: Description) -> Description {
+    acks::describe_without_default(operation)
+        .summary("Lifts holds, so that deployments can bring back the values that were rolled back")
+        .query("id", text(), "The id of the rollback or undo (default: all of this prefix).")
+        .answers::<Page<Reversal>>(
+            200,
+            "The rollbacks and undos whose holds it has lifted, if any.",
+        )
+        .refuses(&[404, 422])
 }
 
 fn with_id(operation: Description) -> Description {

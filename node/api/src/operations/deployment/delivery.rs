@@ -9,9 +9,12 @@ use kvs_runtime::database::deployments::DeployedPrefix;
 use kvs_storage::records::View;
 use kvs_storage::records::deployments::StoredEntry;
 
-use super::{checked_prefix, describe, edges, find, read, revert, withheld};
+use super::{Shown, checked_prefix, describe, edges, find, holds, read, revert, withheld};
 use crate::operations::acks::{AckParameters, Acks};
 use crate::operations::{Context, Error, history};
+
+/// How the versions of the releases begin that ignore holds.
+const WITHOUT_HOLDS: [&str; 4] = ["0.1.", "0.2.", "0.3.", "0.4."];
 
 /// The delivery of a deployment, by default of the current one. `verifies` also compares the keys with the current one.
 pub(crate) async fn status(
@@ -26,7 +29,7 @@ pub(crate) async fn status(
     deployed.receipts.insert(context.database().identity().node, own);
     let (of_prefix, current) = (prefix.clone(), deployed.current_id().map(str::to_owned));
     let oldest = context.database().oldest_revision();
-    let (is_visible, asked, list, drift, hides_keys) = read(context, move |view| {
+    let (is_visible, asked, list, drift, hides_keys, reversals) = read(context, move |view| {
         let is_visible = view.may_read_metadata(&of_prefix)?;
         let list = if is_visible { view.deployments(&of_prefix)? } else { Vec::new() };
         let current = list.iter().find(|stored| Some(&stored.entry.id) == current.as_ref());
@@ -36,13 +39,16 @@ pub(crate) async fn status(
             .map(|current| drift(view, &of_prefix, current, oldest))
             .transpose()?;
         let hides_keys = drift.is_some().then(|| view.hides_unmarked(&of_prefix)).transpose()?;
-        Ok((is_visible, asked, list, drift, hides_keys))
+        let asked = asked.map(|asked| Shown::of(view, &of_prefix, asked)).transpose()?;
+        let reversals = if verifies { holds::list(view, &of_prefix)? } else { Vec::new() };
+        Ok((is_visible, asked, list, drift, hides_keys, reversals))
     })
     .await?;
     if !is_visible {
         deployed = DeployedPrefix::default();
     }
-    let sufficient = asked.as_ref().map(|asked| with_successors(asked, &list)).unwrap_or_default();
+    let sufficient =
+        asked.as_ref().map(|asked| with_successors(&asked.stored, &list)).unwrap_or_default();
     let mut nodes = members(context).await?;
     for node in &mut nodes {
         let receipt = deployed.receipts.get(&NodeId::new(node.id));
@@ -53,7 +59,7 @@ pub(crate) async fn status(
     let edges = is_visible.then(listing).unwrap_or_default();
     let withheld = match asked.as_ref().filter(|_| verifies && is_visible) {
         Some(asked) => {
-            withheld::of_deployment(context, prefix.clone(), asked.entry.id.clone()).await?
+            withheld::of_deployment(context, prefix.clone(), asked.stored.entry.id.clone()).await?
         }
         None => Vec::new(),
     };
@@ -61,6 +67,8 @@ pub(crate) async fn status(
         if verifies { lacking_acks(context, prefix.clone()).await? } else { BTreeMap::new() };
     Ok(Delivery {
         lacking_acks,
+        reversals,
+        nodes_without_holds: nodes_without_holds(context, &nodes),
         deployment: asked.map(|asked| describe(context, &prefix, asked)),
         current: deployed.current_id().map(str::to_owned),
         drifted: drift.as_ref().map(Option::is_some),
@@ -118,14 +126,29 @@ async fn lacking_acks(
 }
 
 fn limits(context: &Context) -> DeploymentLimits {
-    let limits = &context.database().settings().limits;
+    let settings = context.database().settings();
+    let limits = &settings.limits;
+    let level = if settings.compression_enabled { settings.compression_level } else { 0 };
     DeploymentLimits {
         value_size: limits.value_size.as_len(),
         json_depth: limits.json_depth,
         batch_items: limits.batch_items,
         batch_size: limits.batch_size.as_len(),
         history: history::check_enabled(context).is_ok(),
+        compression_level: Some(level),
+        holds: true,
     }
+}
+
+/// Only the members of its own site tell a node their release.
+fn nodes_without_holds(context: &Context, members: &[NodeDelivery]) -> Vec<String> {
+    let Some(cluster) = context.node.cluster() else { return Vec::new() };
+    let view = cluster.failure_detector.view();
+    let is_older = |member: &&NodeDelivery| {
+        let known = view.nodes.iter().find(|known| known.info.node.uuid() == member.id);
+        known.is_some_and(|known| WITHOUT_HOLDS.iter().any(|it| known.info.release.starts_with(it)))
+    };
+    members.iter().filter(is_older).map(|member| member.name.clone()).collect()
 }
 
 /// The ids of a deployment and of those that were made on top of it. `list` is sorted newest first.

@@ -1,22 +1,27 @@
 //! Checks a deployment, and writes it with its records.
 
 use kvs_client::DeploymentChange;
-use kvs_client::full::{Deployment, DeploymentKind, DeploymentRequest, LastStage};
+use kvs_client::full::{
+    Deployment, DeploymentKind, DeploymentRequest, DeploymentWriter, LastStage, MAX_NAME_BYTES,
+};
 use kvs_core::{Format, Key, Prefix, Right, Timestamp, UnixMillis};
 use kvs_runtime::database::deployments::DeployedPrefix;
 use kvs_storage::local;
 use kvs_storage::records::deployments::StoredEntry;
 
+use super::holds::{self, Held};
 use super::plan::{Known, Plan, Source, Step};
 use super::records::Prepared;
+use super::reversals::{Inquiry, Reversals};
 use super::schemas::SchemaChanges;
-use super::{ShownValues, check_id, check_may_manage, checked_prefix, describe, find, read};
+use super::{Shown, ShownValues, check_id, check_may_manage, checked_prefix, describe, find, read};
 use crate::operations::acks::{AckParameters, Acks};
 use crate::operations::write::{self, Atomic, key_of};
 use crate::operations::{Context, Error, history};
 
 const MAX_MESSAGE_BYTES: usize = 1_000;
-const MAX_NAME_BYTES: usize = 100;
+/// Enough for the namespace and the name of an object of Kubernetes.
+const MAX_WRITER_BYTES: usize = 400;
 const MAX_NEEDS_BYTES: usize = 1 << 20;
 /// After so many rollbacks in a row, quotas apply to the next. A job that alternates between two would fill the disk.
 const FREE_ROLLBACKS: usize = 10;
@@ -34,6 +39,15 @@ pub(crate) enum Deployed {
     Now(Deployment, Acks),
     /// By an earlier request with the same content.
     Before(Deployment, Acks),
+    /// Nothing was written. [`Error`] is released, and cannot get a variant for this.
+    Held(Held),
+}
+
+/// What a deployment would do.
+pub(crate) struct Preview {
+    pub(crate) changes: Vec<DeploymentChange>,
+    pub(crate) refused: Vec<(Key, Error)>,
+    pub(crate) held: Vec<Held>,
 }
 
 impl Request {
@@ -60,14 +74,13 @@ impl Request {
         Ok(Self { prefix, fields, kind, hash: blake3::hash(body).to_hex().to_string() })
     }
 
-    /// Returns the changes, and why some of them would be refused.
     pub(crate) async fn preview(
         &self,
         context: &Context,
         items: Atomic,
         acks: AckParameters,
-    ) -> Result<(Vec<DeploymentChange>, Vec<(Key, Error)>), Error> {
-        let Prepared { plan, schemas, list, .. } = self.prepare(context, items).await?;
+    ) -> Result<Preview, Error> {
+        let Prepared { plan, schemas, list, reversals, .. } = self.prepare(context, items).await?;
 
         Acks::check(context, acks, plan.intents.iter().map(key_of)).await?;
         let atomic =
@@ -84,7 +97,7 @@ impl Request {
             let (key, action) = (change.key, change.action);
             changes.push(DeploymentChange { key, action, uuid: None, before, after });
         }
-        Ok((changes, refused))
+        Ok(Preview { changes, refused, held: holds::refusals(&self.prefix, &reversals.report) })
     }
 
     pub(crate) async fn execute(
@@ -93,22 +106,29 @@ impl Request {
         items: Atomic,
         acks: AckParameters,
     ) -> Result<Deployed, Error> {
-        let written = self.write(context, items, acks).await;
+        let written = match self.prepare(context, items).await {
+            Ok(prepared) => {
+                match holds::refusals(&self.prefix, &prepared.reversals.report).into_iter().next() {
+                    Some(held) => return Ok(Deployed::Held(held)),
+                    None => self.write(context, prepared, acks).await,
+                }
+            }
+            Err(error) => Err(error),
+        };
         // Whatever has refused the request, the reason may be that it was written before, or at the same time.
-        let (prefix, id) = (self.prefix.clone(), self.fields.id.clone());
-        let found = read(context, move |view| find(view, &prefix, &id)).await;
-        let described = |stored| describe(context, &self.prefix, stored);
+        let found = Shown::read(context, &self.prefix, &self.fields.id).await;
+        let described = |shown| describe(context, &self.prefix, shown);
         match (written, found) {
-            (Ok(acks), Ok(stored)) => Ok(Deployed::Now(described(stored), acks)),
+            (Ok(acks), Ok(shown)) => Ok(Deployed::Now(described(shown), acks)),
             // It is written, so the error must not say otherwise.
             (Ok(_), Err(error)) => Err(Error::Internal(error.to_string())),
-            (Err(_), Ok(stored)) if stored.entry.request_hash == self.hash => {
+            (Err(_), Ok(shown)) if shown.stored.entry.request_hash == self.hash => {
                 let acks = self.acks_of_repetition(context, acks).await;
                 let acks = acks.map_err(|error| Error::Internal(error.to_string()))?;
-                Ok(Deployed::Before(described(stored), acks))
+                Ok(Deployed::Before(described(shown), acks))
             }
-            (Err(_), Ok(stored)) => {
-                Err(Error::Content(format!("another deployment has the id {}", stored.entry.id)))
+            (Err(_), Ok(_)) => {
+                Err(Error::Content(format!("another deployment has the id {}", self.fields.id)))
             }
             (Err(error), Err(_)) => Err(error),
         }
@@ -133,10 +153,9 @@ impl Request {
     async fn write(
         &self,
         context: &Context,
-        items: Atomic,
+        prepared: Prepared<'_>,
         acks: AckParameters,
     ) -> Result<Acks, Error> {
-        let prepared = self.prepare(context, items).await?;
         let intents = &prepared.plan.intents;
         if intents.len() > 1 {
             context.count_items(0, intents.len() - 1)?;
@@ -172,14 +191,13 @@ impl Request {
         let source = self.source(context, items).await?;
         let (prefix, current, present) =
             (self.prefix.clone(), deployed.current.clone(), context.node.present());
-        let (plan, list, retention) = read(context, move |view| {
+        let inquiry = Inquiry::of(context, self);
+        let (plan, reversals, list, retention) = read(context, move |view| {
             let list = view.deployments(&prefix)?;
             let retention = local::retentions(view.read)?.period(prefix.as_str());
-            Ok((
-                Plan::new(view, &prefix, source, &Known { list: &list, current, present })?,
-                list,
-                retention,
-            ))
+            let plan = Plan::new(view, &prefix, source, &Known { list: &list, current, present })?;
+            let reversals = Reversals::read(view, inquiry, &plan.intents, &list)?;
+            Ok((plan, reversals, list, retention))
         })
         .await?;
         if plan.intents.is_empty() {
@@ -189,7 +207,7 @@ impl Request {
             Some(undone) => SchemaChanges::undoing(context, &self.prefix, undone).await?,
             None => SchemaChanges::setting(context, &self.prefix, &self.fields.schemas).await?,
         };
-        Ok(Prepared { request: self, deployed, plan, schemas, list, retention })
+        Ok(Prepared { request: self, deployed, plan, schemas, reversals, list, retention })
     }
 
     const fn is_revert(&self) -> bool {
@@ -235,6 +253,20 @@ fn check_fields(fields: &DeploymentRequest) -> Result<(), Error> {
         if name.as_ref().is_some_and(|name| name.len() > MAX_NAME_BYTES) {
             return Err(Error::TooLarge { what, limit: MAX_NAME_BYTES });
         }
+    }
+    if let Some(DeploymentWriter { kind, name }) = &fields.writer {
+        let name = name.as_deref().unwrap_or_default();
+        for (what, text, limit) in [
+            ("kind of the writer", kind.as_str(), MAX_NAME_BYTES),
+            ("name of the writer", name, MAX_WRITER_BYTES),
+        ] {
+            if text.len() > limit {
+                return Err(Error::TooLarge { what, limit });
+            }
+        }
+    }
+    if fields.hold && fields.undo.is_none() && fields.restore.is_none() {
+        return Err(Error::Content("`hold` needs `undo` or `restore`".to_owned()));
     }
     if serde_json::to_vec(&fields.instances).is_ok_and(|json| json.len() > MAX_NEEDS_BYTES) {
         return Err(Error::TooLarge { what: "field `instances`", limit: MAX_NEEDS_BYTES });

@@ -9,7 +9,7 @@ use kvs_core::{Key, Prefix, RecordId, Right, UnixMillis};
 use kvs_storage::records::deployments::ChangedKey;
 use kvs_storage::records::{Cursor, View};
 
-use super::{ShownValues, checked_prefix, describe, find, read, revert};
+use super::{Shown, ShownValues, checked_prefix, describe, find, read, revert};
 use crate::operations::room::Room;
 use crate::operations::{Context, Error, scopes};
 
@@ -66,12 +66,15 @@ pub(crate) async fn page(context: &Context, listing: Listing) -> Result<Page<Dep
                 }
             }
         }
-        Ok(found)
+        let shown = found.into_iter().map(|(position, (prefix, stored))| {
+            Ok((position, (Shown::of(view, &prefix, stored)?, prefix)))
+        });
+        shown.collect::<Result<BTreeMap<_, _>, Error>>()
     })
     .await?;
     let has_more = found.len() > limit && found.pop_last().is_some();
     let next = found.keys().next_back().filter(|_| has_more).map(Cursor::to_text);
-    let items = found.into_values().map(|(prefix, stored)| describe(context, &prefix, stored));
+    let items = found.into_values().map(|(shown, prefix)| describe(context, &prefix, shown));
     Ok(Page { items: items.collect(), next })
 }
 
@@ -107,7 +110,7 @@ pub(crate) async fn details(
                 break;
             }
         }
-        Ok((stored, changes, view.instance_needs(&of_prefix, &id)?))
+        Ok((Shown::of(view, &of_prefix, stored)?, changes, view.instance_needs(&of_prefix, &id)?))
     })
     .await?;
     instances.retain(|_, _| !context.caller.is_anonymous());

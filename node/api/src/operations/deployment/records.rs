@@ -4,18 +4,18 @@ use std::time::Duration;
 
 use kvs_client::full::DeploymentKind;
 use kvs_client::{ChangeAction, DeploymentState};
-use kvs_core::{Command, Condition};
+use kvs_core::Condition;
 use kvs_runtime::database::deployments::DeployedPrefix;
 use kvs_storage::records::deployments::{
-    Basis, Current, DeploymentRecords, Entry, IntentRecord, StoredEntry, StoredIntent,
+    Basis, Current, DeploymentRecords, Entry, IntentRecord, Provenance, StoredEntry, StoredIntent,
 };
 use kvs_storage::writer::Write;
 
 use super::deploy::Request;
 use super::plan::Plan;
+use super::reversals::Reversals;
 use super::schemas::SchemaChanges;
-use super::write_record;
-use crate::operations::values::new_version_id;
+use super::{delete_record, write_record};
 use crate::operations::{Context, Error};
 
 /// A prefix lists at least so many deployments, and all within this time or its retention period.
@@ -30,6 +30,7 @@ pub(super) struct Prepared<'a> {
     pub(super) deployed: DeployedPrefix,
     pub(super) plan: Plan,
     pub(super) schemas: SchemaChanges,
+    pub(super) reversals: Reversals,
     /// The earlier deployments of the prefix, newest first.
     pub(super) list: Vec<StoredEntry>,
     pub(super) retention: Option<Duration>,
@@ -65,8 +66,7 @@ impl Prepared<'_> {
         let intent = self.intent(Basis { builds_on: builds_on.clone(), purge_horizon });
         let mut writes = schemas.writes.clone();
         for id in self.outdated(context, &intent) {
-            let delete = |record| Write { record, command: Command::delete(new_version_id()) };
-            writes.extend(names.all(id)?.map(delete));
+            writes.extend(names.all(id)?.map(delete_record));
         }
         if let Some(undone) = &plan.undone {
             let entry = undone.with_state(DeploymentState::Undone);
@@ -78,7 +78,10 @@ impl Prepared<'_> {
         }
         let changes: Vec<_> = plan.steps.iter().map(|step| &step.change).collect();
         writes.push(write_record(context, names.changes(id)?, &changes, always())?);
-        let intent = IntentRecord { intent, instances: fields.instances.clone() };
+        writes.extend(self.reversals.records(context, self.request)?);
+        let reverses = self.reversals.report.reversed.iter().map(|it| it.id.clone()).collect();
+        let provenance = Provenance { writer: fields.writer.clone(), reverses };
+        let intent = IntentRecord { intent, provenance, instances: fields.instances.clone() };
         writes.push(write_record(context, names.intent(id)?, &intent, always())?);
         if *kind != DeploymentKind::Commit {
             let current = Current { prefix: prefix.to_string(), id: Some(id.clone()), builds_on };

@@ -8,7 +8,7 @@ use kvs_core::{Condition, Key, Prefix, Right};
 use kvs_storage::records::deployments::{Current, DeploymentRecords, StoredEntry};
 use kvs_storage::writer::Write;
 
-use super::{check_may_manage, checked_prefix, describe, find, read, write_record};
+use super::{Shown, check_may_manage, checked_prefix, describe, find, read, write_record};
 use crate::operations::write::Atomic;
 use crate::operations::{Context, Error};
 
@@ -44,7 +44,7 @@ pub(crate) async fn set(
         });
     }
     commit(context, &records).await?;
-    Ok(describe(context, &prefix, entry(context, &prefix, Some(stored.entry.id)).await?))
+    Ok(describe(context, &prefix, Shown::read(context, &prefix, id).await?))
 }
 
 fn with_state(
@@ -62,12 +62,13 @@ pub(crate) async fn release(context: &Context, prefix: Prefix) -> Result<Deploym
     let prefix = checked_prefix(context, prefix, &[Right::Read, Right::Write])?;
     check_may_manage(context, &prefix).await?;
     let deployed = context.database().deployments().of(&prefix);
-    let stored = entry(context, &prefix, deployed.current.map(|current| current.id)).await?;
+    let current = deployed.current.ok_or(Error::NoDeployment(None))?;
+    let shown = Shown::read(context, &prefix, &current.id).await?;
     let released = Current { prefix: prefix.to_string(), id: None, builds_on: BTreeMap::new() };
     let unchanged = Condition::Is(deployed.record.into_iter().collect());
     let record = DeploymentRecords::of(&prefix).current()?;
     commit(context, &[write_record(context, record, &released, unchanged)?]).await?;
-    Ok(describe(context, &prefix, stored))
+    Ok(describe(context, &prefix, shown))
 }
 
 async fn entry(context: &Context, prefix: &Key, id: Option<String>) -> Result<StoredEntry, Error> {

@@ -11,20 +11,25 @@ use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_saphyr::Spanned;
 
-use super::{Invalid, NAME, Text, convert, parse_name};
+use super::{Invalid, NAME, Text, convert, groups_by_key, parse_name};
 use crate::deploy::delivery::Share;
-use crate::deploy::target::{name_below, parse_prefix};
+use crate::deploy::target::{Mode, name_below, parse_prefix};
 
 /// That of a roll call.
 const MAX_USERS: usize = 100;
+/// The file is read once for each.
+const MAX_SELECTED: usize = 100;
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct StageEntry {
     pub(crate) name: Option<String>,
     pub(crate) prefix: String,
     /// Later ones override earlier ones.
     pub(crate) from: Vec<LayerEntry>,
     pub(crate) instances: BTreeMap<String, Share>,
+    /// These take precedence over the same fields of the manifest.
+    pub(crate) groups: BTreeMap<String, String>,
+    pub(crate) document_schema: Option<PathBuf>,
 }
 
 /// The default is the whole folder.
@@ -34,6 +39,8 @@ pub(crate) struct LayerEntry {
     pub(crate) path: PathBuf,
     /// The name that it has below the prefix.
     pub(crate) alias: Option<String>,
+    /// The sections or profiles that are taken from the file. Without any, it is read whole.
+    pub(crate) select: Vec<String>,
 }
 
 #[derive(Deserialize)]
@@ -44,6 +51,9 @@ pub(super) struct StageFields {
     from: Option<Vec<Spanned<LayerForm>>>,
     #[serde(default, deserialize_with = "super::entries")]
     instances: Vec<(Text, Text)>,
+    #[serde(default, deserialize_with = "super::entries")]
+    groups: Vec<(Text, Text)>,
+    document_schema: Option<PathBuf>,
 }
 
 enum LayerForm {
@@ -58,11 +68,19 @@ enum LayerForm {
 struct LayerFields {
     path: String,
     r#as: Option<String>,
+    select: Option<Names>,
+}
+
+#[derive(Deserialize)]
+#[serde(untagged, expecting = "a name or a list of names; put a number in quotation marks")]
+enum Names {
+    One(String),
+    Several(Vec<String>),
 }
 
 impl StageEntry {
     pub(crate) fn whole_folder(prefix: String) -> Self {
-        Self { name: None, prefix, from: vec![LayerEntry::default()], instances: BTreeMap::new() }
+        Self { prefix, from: vec![LayerEntry::default()], ..Self::default() }
     }
 
     fn overlaps(&self, prefix: &str) -> bool {
@@ -75,9 +93,14 @@ impl StageEntry {
 }
 
 /// `source` is the text of the manifest.
-pub(super) fn entries(stages: Vec<StageFields>, source: &str) -> Result<Vec<StageEntry>, Invalid> {
+pub(super) fn entries(
+    stages: Vec<StageFields>,
+    modes: &BTreeMap<String, Mode>,
+    merges: bool,
+    source: &str,
+) -> Result<Vec<StageEntry>, Invalid> {
     let mut entries: Vec<StageEntry> = Vec::new();
-    for StageFields { name, prefix, from, instances } in stages {
+    for StageFields { name, prefix, from, instances, groups, document_schema } in stages {
         let unique = |name: &str| {
             let is_new = entries.iter().all(|other| other.name.as_deref() != Some(name));
             is_new.then(|| name.to_owned()).ok_or_else(|| "another stage has this name".to_owned())
@@ -97,11 +120,18 @@ pub(super) fn entries(stages: Vec<StageFields>, source: &str) -> Result<Vec<Stag
                 None => Ok(prefix),
             }
         })?;
-        let mut entry =
-            StageEntry { name, instances: shares(&instances)?, ..StageEntry::whole_folder(prefix) };
+        let mut entry = StageEntry {
+            name,
+            instances: shares(&instances)?,
+            groups: groups_by_key(&groups, modes)?,
+            document_schema,
+            ..StageEntry::whole_folder(prefix)
+        };
         if let Some(layers) = from {
-            entry.from =
-                layers.into_iter().map(|form| layer(form, source)).collect::<Result<_, _>>()?;
+            entry.from = layers
+                .into_iter()
+                .map(|form| layer(form, merges, source))
+                .collect::<Result<_, _>>()?;
         }
         entries.push(entry);
     }
@@ -158,20 +188,32 @@ pub(crate) fn select(
     Ok(selected)
 }
 
-fn layer(form: Spanned<LayerForm>, source: &str) -> Result<LayerEntry, Invalid> {
+fn layer(form: Spanned<LayerForm>, merges: bool, source: &str) -> Result<LayerEntry, Invalid> {
     let Spanned { value, referenced, defined, .. } = form;
-    let (path, alias) = match value {
-        LayerForm::Path(path) => (path, None),
+    let (path, alias, select) = match value {
+        LayerForm::Path(path) => (path, None, None),
         LayerForm::Scalar => {
             let [start, length] = [defined.span().offset(), defined.span().len()]
                 .map(|it| usize::try_from(it).unwrap_or(0));
-            (source.chars().skip(start).take(length).collect(), None)
+            (source.chars().skip(start).take(length).collect(), None, None)
         }
-        LayerForm::Fields(LayerFields { path, r#as }) => (path, r#as),
+        LayerForm::Fields(LayerFields { path, r#as, select }) => (path, r#as, select),
     };
     let text = |value| Spanned::new(value, referenced, defined);
     let alias = alias.map(|alias| convert(&text(alias), parse_name)).transpose()?;
-    Ok(LayerEntry { path: convert(&text(path), parse_path)?, alias })
+    let invalid = |reason: &str| Invalid { line: referenced.line(), reason: reason.to_owned() };
+    let select = match select {
+        None => Vec::new(),
+        Some(_) if !merges => return Err(invalid("`select` needs `merge: true`")),
+        Some(Names::One(name)) => vec![name],
+        Some(Names::Several(names)) if (1..=MAX_SELECTED).contains(&names.len()) => names,
+        Some(Names::Several(_)) => {
+            return Err(invalid(&format!(
+                "`select` needs the name of 1 to {MAX_SELECTED} sections or profiles"
+            )));
+        }
+    };
+    Ok(LayerEntry { path: convert(&text(path), parse_path)?, alias, select })
 }
 
 fn parse_path(text: &str) -> Result<PathBuf, String> {
@@ -195,7 +237,7 @@ impl<'de> Visitor<'de> for LayerVisitor {
     type Value = LayerForm;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a path, or a mapping with `path` and `as`")
+        f.write_str("a path, or a mapping with `path`, and `as` or `select`")
     }
 
     fn visit_str<E: Error>(self, path: &str) -> Result<LayerForm, E> {

@@ -104,7 +104,7 @@ fn files_are_stored_with_their_types_unless_they_are_parsed() {
 fn each_invalid_file_is_named_with_its_cause() {
     let conflict = "a\n<<<<<<< HEAD\nb\n=======\nc\n>>>>>>> main\n";
     for (name, text, cause) in [
-        ("a.json", "{\n\"a\": 1,}", "line 2"),
+        ("a.json", "{\n\"a\" 1}", "line 2"),
         ("a.JSON", "", "empty"),
         ("a.json", "{\"a\": 1,\n\"a\": 2}", "line 2: the name a occurs twice"),
         ("a.yaml", "a: 1\nb: c: d", "line 2"),

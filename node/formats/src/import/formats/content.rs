@@ -28,6 +28,7 @@ impl Content {
             Err(error) => return Self::Bytes(error.into_bytes()),
         };
         match serde_json::from_str::<&RawValue>(&text) {
+            Ok(_) if overflows(&text) => Self::Text(text),
             Ok(json) if json.get().len() == text.len() => Self::Json(json.to_owned()),
             Ok(json) if json.get().starts_with(['{', '[']) => Self::SpacedJson(text),
             _ => Self::Text(text),
@@ -102,5 +103,10 @@ pub(super) fn number(text: &str) -> Option<String> {
     let json = format!("{sign}{whole}{point}{fraction}{exponent}");
     let is_number = digits.starts_with(|c: char| c.is_ascii_digit() || c == '.')
         && serde_json::from_str::<&RawValue>(&json).is_ok_and(|raw| raw.get().len() == json.len());
-    is_number.then_some(json)
+    (is_number && !overflows(&json)).then_some(json)
+}
+
+/// Programs read such a number as infinity, or fail. It is rather a password or a hash, such as `52918e73061`.
+fn overflows(json: &str) -> bool {
+    json.parse().is_ok_and(f64::is_infinite)
 }

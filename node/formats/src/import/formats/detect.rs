@@ -6,7 +6,7 @@ mod json;
 
 use kvs_system::text::TextReader;
 
-use super::{Format, Item, Items, document, manifest, variables};
+use super::{Format, Item, Items, document, manifest, variables, without_comments};
 
 /// A format, or why there is none.
 pub(super) type Guess = Result<Format, &'static str>;
@@ -22,7 +22,7 @@ pub(super) fn detect(name: &str, start: &str, takes_document: bool) -> Guess {
             Ok(format)
         }
         _ if manifest::is_in(start) => Ok(Format::Kubernetes),
-        Some(Format::Json) => json::detect(name, start, takes_document),
+        Some(Format::Json) => json::detect(name, &without_comments(start), takes_document),
         Some(format) => Ok(format),
         None if name.starts_with(".env") => Ok(Format::Env),
         None => by_text(name, start, takes_document),
@@ -42,8 +42,9 @@ fn by_text(name: &str, start: &str, takes_document: bool) -> Guess {
     if is_toml_header(first) {
         return Ok(Format::Toml);
     }
-    if first.starts_with(['{', '[']) {
-        return json::detect(name, start, takes_document);
+    let json = without_comments(start);
+    if first.starts_with(['{', '[']) || json.trim_start().starts_with(['{', '[']) {
+        return json::detect(name, &json, takes_document);
     }
     if json::has_record(start) {
         return Ok(Format::Kvs);

@@ -1,5 +1,6 @@
 //! Documents: one value, or a key for each leaf.
 
+use std::borrow::Cow;
 use std::io::Cursor;
 
 use kvs_system::text::{TextError, TextReader, escaped};
@@ -7,21 +8,32 @@ use serde_json::value::RawValue;
 use toml::de::{DeTable, DeValue};
 
 use super::super::records::{Member, Members};
+use super::comments::without_comments;
 use super::content::{number, object, quoted};
 use super::{Content, Entry, Interrupted, Item, Items, yaml};
-use crate::diagnostic::Diagnostic;
+use crate::diagnostic::{Diagnostic, Remedy};
 
 /// The most segments of a key. What is nested deeper stays one value.
 const MAX_DEPTH: usize = 64;
 
 /// How much white space may precede the `{` of an object, in bytes.
 const SAMPLE: usize = 4 << 10;
+/// The bytes at the start of an object that show whether it was written with comments.
+const COMMENT_SAMPLE: usize = 1 << 20;
 
 pub(super) fn json(text: &str) -> Result<Box<RawValue>, Diagnostic> {
     if text.trim().is_empty() {
         return Err("the file is empty".into());
     }
     serde_json::from_str(text).map_err(|error| format!("not one JSON value: {error}").into())
+}
+
+/// What had comments is compact, so that a changed comment changes no value.
+pub(super) fn json_with_comments(text: &str) -> Result<Box<RawValue>, Diagnostic> {
+    json(text).or_else(|_error| {
+        let plain = json(&without_comments(text))?;
+        json(&kvs_types::json::compact(plain.get()))
+    })
 }
 
 pub(super) fn yaml(text: &str, max_expansion: Option<usize>) -> Result<Box<RawValue>, Diagnostic> {
@@ -31,8 +43,8 @@ pub(super) fn yaml(text: &str, max_expansion: Option<usize>) -> Result<Box<RawVa
         documents.retain(|(_, json)| json.get() != "null");
     }
     if let [_, (line, _), ..] = &documents[..] {
-        let cause = "another document begins here; import each document from a file of its own";
-        return Err(Diagnostic::new(cause).at_line(*line));
+        let another = Diagnostic::new("another document begins here").at_line(*line);
+        return Err(another.with_remedy(Remedy::Select));
     }
     documents.pop().map(|(_, json)| json).ok_or_else(|| "the file is empty".into())
 }
@@ -65,7 +77,15 @@ pub(super) fn redis(mut text: TextReader<'_>) -> Items<'_> {
     })
 }
 
-pub(super) fn is_object(text: &mut TextReader<'_>) -> bool {
+/// Whether a text can be read as a stream: it is an object, and there is no comment or trailing comma near its start.
+pub(super) fn is_plain_object(text: &mut TextReader<'_>) -> bool {
+    is_object(text) && {
+        let start = text.peek(COMMENT_SAMPLE);
+        matches!(without_comments(&String::from_utf8_lossy(&start)), Cow::Borrowed(_))
+    }
+}
+
+fn is_object(text: &mut TextReader<'_>) -> bool {
     text.peek(SAMPLE).trim_ascii_start().starts_with(b"{")
 }
 

@@ -6,7 +6,7 @@ use granit_parser::{Event, Parser};
 use serde_json::value::RawValue;
 use toml::de::{DeTable, DeValue};
 
-use super::{Syntax, members};
+use super::{Syntax, members, without_comments};
 
 /// How far a path leads into a document.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,6 +29,7 @@ struct Child<T> {
 impl Syntax {
     /// The items of lists are named by their indexes.
     pub fn position(self, text: &str, path: &[String]) -> Option<Position> {
+        let text = &*if self == Self::Json { without_comments(text) } else { text.into() };
         let line_at =
             |offset: usize| text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1;
         Some(match self {

@@ -1,9 +1,13 @@
 //! What a file of [SOPS](https://getsops.io) shows without its key.
 
+mod scalars;
+
 use kvs_system::text::escaped;
 use serde_json::{Map, Value};
 
-use super::Syntax;
+#[doc(hidden)]
+pub use self::scalars::{restore_strings, rounded_numbers};
+use super::{Syntax, members};
 
 /// The beginning of each encrypted value.
 pub const ENCRYPTED: &str = "ENC[AES256_GCM,";
@@ -16,6 +20,34 @@ pub fn is_encrypted(text: &str) -> bool {
     names.any(|before| {
         before.trim_end_matches([' ', '\r', '\n', '"', '\'', ':', '=']).ends_with("mac")
     }) && text.contains("sops")
+}
+
+/// Whether a text is a file of SOPS, or one of its values, as Kustomize makes them of the lines of a `.env` file.
+#[doc(hidden)]
+pub fn is_ciphertext(text: &str) -> bool {
+    text.trim_start_matches('"').starts_with(ENCRYPTED) || is_encrypted(text)
+}
+
+/// A name for an encrypted file by which SOPS finds its format. It knows only the last extension, so a name such as
+/// `production.env.enc` needs another.
+#[doc(hidden)]
+pub fn name_with_format(name: &str, text: &str) -> String {
+    let has_line = |start| text.lines().any(|line| line.starts_with(start));
+    let extension = match members(text.trim()) {
+        _ if matches!(
+            name.rsplit_once('.'),
+            Some((_, "yaml" | "yml" | "json" | "env" | "ini"))
+        ) =>
+        {
+            ""
+        }
+        Some(all) if all.iter().all(|(name, _)| name == "data" || name == "sops") => "",
+        Some(_) => ".json",
+        None if has_line("sops_mac=") => ".env",
+        None if has_line("[sops]") => ".ini",
+        None => ".yaml",
+    };
+    format!("{name}{extension}")
 }
 
 /// The place of a plain value that the file's own rule would have encrypted, such as `line 3`. In doubt there is none.

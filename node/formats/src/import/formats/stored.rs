@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use kvs_system::text::{TextReader, escaped};
 use serde_json::value::RawValue;
 
-use super::{Content, Format, document, yaml};
+use super::{Content, Format, comments, document, yaml};
 use crate::diagnostic::Diagnostic;
 
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
@@ -79,7 +79,9 @@ impl Syntax {
     /// Unlike [`Self::convert`], this accepts YAML with tags and with any number of documents.
     fn check(self, text: &str, max_expansion: Option<usize>) -> Result<(), Diagnostic> {
         match self {
-            Self::Json => document::json(text).map(drop),
+            Self::Json => document::json(text)
+                .map(drop)
+                .map_err(|error| comments::first_extension(text).unwrap_or(error)),
             Self::Yaml => yaml::read(text, yaml::Rules::Stored, max_expansion).map(drop),
             Self::Toml => document::toml(text).map(drop),
         }

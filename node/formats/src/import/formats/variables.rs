@@ -3,8 +3,15 @@
 //! No library reads them here: those for `.env` replace `$NAME` by a variable of this machine, and java-properties refuses
 //! characters beyond U+FFFF.
 
+mod dialects;
+mod references;
+
+use std::ops::Range;
+
 use kvs_system::text::TextReader;
 
+pub(super) use self::dialects::{env_differences, properties_differences};
+pub use self::references::{References, expand_references};
 use super::super::records::MAX_LENGTH;
 use super::lines::{Lines, too_long};
 use super::{Content, Entry, Interrupted, Item, Items};
@@ -33,7 +40,9 @@ struct Variables<'a> {
 impl Variables<'_> {
     fn next(&mut self) -> Result<Option<Item>, Interrupted> {
         while self.parsed < self.ahead.len() || self.read_ahead(1)? {
-            let assignment = assignment(&self.ahead[self.parsed..]);
+            let entry = |it: Variable<'_>| Entry::new(self.line, it.name, Content::text(it.value));
+            let assignment = assignment(&self.ahead[self.parsed..])
+                .map(|(variable, length)| (variable.map(entry), length));
             // The closing mark may be in a later line. Twice as much is read each time, so that long values take no longer
             // than others.
             let length = self.ahead.len() - self.parsed;
@@ -44,11 +53,7 @@ impl Variables<'_> {
             }
             let rest = &self.ahead[self.parsed..];
             let (found, length) = match assignment {
-                Ok((None, length)) => (None, length),
-                Ok((Some((name, value)), length)) => {
-                    let entry = Entry::new(self.line, name, Content::text(value));
-                    (Some(Item::Entry(entry)), length)
-                }
+                Ok((entry, length)) => (entry.map(Item::Entry), length),
                 Err(problem) => {
                     let reason = problem.reason.at_line(self.line);
                     (Some(Item::Invalid(reason)), rest.find('\n').map_or(rest.len(), |at| at + 1))
@@ -76,6 +81,33 @@ impl Variables<'_> {
     }
 }
 
+struct Variable<'a> {
+    name: &'a str,
+    value: String,
+    /// What is between the quotation marks, or else between `=` and a comment.
+    written: &'a str,
+    quote: Option<char>,
+}
+
+/// The variables before the first error, each with its first line and the bytes of its lines.
+fn all_variables(text: &str) -> impl Iterator<Item = (u64, Range<usize>, Variable<'_>)> {
+    let (mut line, mut start) = (1, 0);
+    let assignments = std::iter::from_fn(move || {
+        let rest = Some(&text[start..]).filter(|rest| !rest.is_empty())?;
+        let (variable, length) = assignment(rest).ok()?;
+        let found = variable.map(|variable| (line, start..start + length, variable));
+        line += rest[..length].matches('\n').count() as u64;
+        start += length;
+        Some(found)
+    });
+    assignments.flatten()
+}
+
+/// Converts the line breaks that [`Lines`] knows.
+fn with_line_feeds(text: &str) -> String {
+    text.replace("\r\n", "\n").replace('\r', "\n")
+}
+
 struct Problem {
     reason: Diagnostic,
     /// Whether a later line may close a value in quotes.
@@ -90,7 +122,7 @@ impl From<Diagnostic> for Problem {
 
 /// Parses a line, or several if a value in quotes has line breaks. Returns the variable, if there is one, and the length of
 /// the lines.
-fn assignment(text: &str) -> Result<(Option<(String, String)>, usize), Problem> {
+fn assignment(text: &str) -> Result<(Option<Variable<'_>>, usize), Problem> {
     let (line, after) = text.split_once('\n').unwrap_or((text, ""));
     let length = text.len() - after.len();
     let line = line.trim();
@@ -109,8 +141,9 @@ fn assignment(text: &str) -> Result<(Option<(String, String)>, usize), Problem> 
     let value = text.split_once('=').map_or("", |(_, value)| value);
     let trimmed = value.trim_start_matches([' ', '\t']);
     let Some(quote) = trimmed.chars().next().filter(|c| matches!(c, '"' | '\'')) else {
-        let value = value.split('\n').next().unwrap_or_default();
-        return Ok((Some((name.to_owned(), without_comment(value).to_owned())), length));
+        let written = without_comment(value.split('\n').next().unwrap_or_default());
+        let value = written.trim().to_owned();
+        return Ok((Some(Variable { name, value, written, quote: None }), length));
     };
     let unclosed = || Problem {
         reason: Diagnostic::new(format!("its value has no closing {quote}")).of_key(name),
@@ -124,13 +157,14 @@ fn assignment(text: &str) -> Result<(Option<(String, String)>, usize), Problem> 
             .of_key(name)
             .into());
     }
-    Ok((Some((name.to_owned(), value)), text.len() - after.len()))
+    let written = &trimmed[1..trimmed.len() - rest.len() - 1];
+    Ok((Some(Variable { name, value, written, quote: Some(quote) }), text.len() - after.len()))
 }
 
 /// A comment begins with `#` after a space: `#fff` and `pass#word` are values.
 fn without_comment(value: &str) -> &str {
     let comment = value.match_indices('#').find(|(at, _)| value[..*at].ends_with([' ', '\t']));
-    value[..comment.map_or(value.len(), |(at, _)| at)].trim()
+    &value[..comment.map_or(value.len(), |(at, _)| at)]
 }
 
 /// The value before the closing quotation mark, and the rest after it. Only double quotes have escapes besides that of the

@@ -2,6 +2,8 @@
 //!
 //! What JSON has no type for, such as `01234`, `1_000`, `.inf` and dates, stays text, as do `yes` and `no`.
 
+mod dialects;
+
 use std::collections::HashMap;
 
 use base64::Engine as _;
@@ -10,7 +12,9 @@ use granit_parser::{Event, Options, Parser, ScalarStyle, Tag};
 use kvs_system::text::escaped;
 use serde_json::value::RawValue;
 
+pub(super) use self::dialects::{differences, is_text_for_all};
 use super::content::{members, number, object, quoted};
+use super::differences::Difference;
 use crate::diagnostic::Diagnostic;
 
 /// How many times its own length the aliases of a text may add, each with the most bytes that this factor allows. Without
@@ -50,31 +54,12 @@ pub(super) fn read_with(
     max_expansion: Option<usize>,
     checkpoint: fn(),
 ) -> Result<Vec<(u64, Box<RawValue>)>, Diagnostic> {
-    let mut options = Options::default();
-    options.emit_comments = false;
-    let [small, large] =
-        MAX_GROWTH.map(|(factor, most)| text.len().saturating_mul(factor).min(most));
-    let left = small.max(large).min(max_expansion.unwrap_or(usize::MAX));
-    let mut builder = Builder { rules, left, ..Builder::default() };
-    for event in Parser::new_from_str_with_options(text, options) {
-        let (mut event, span) = event.map_err(|error| {
-            let (line, column) = (error.marker().line(), error.marker().col() + 1);
-            Diagnostic::new(format!("not YAML: {}", error.info()))
-                .at_line(line as u64)
-                .at_column(column)
-        })?;
-        if let Event::Scalar(text, style, ..) = &mut event
-            && rules == Rules::Manifest
-            && text.contains(SEPARATORS)
-        {
-            *text = unindented(text, *style, span.start.col()).into();
-        }
+    let mut builder = Builder::new(text, rules, max_expansion);
+    builder.read(text, |_, event, _| {
         if matches!(event, Event::SequenceEnd | Event::MappingEnd) {
             checkpoint();
         }
-        let line = span.start.line();
-        builder.handle(event, line).map_err(|reason| reason.at_line(line as u64))?;
-    }
+    })?;
     Ok(builder.documents)
 }
 
@@ -86,22 +71,8 @@ pub fn is_empty_yaml(text: &str) -> bool {
 
 /// The line of the first value that is text here, but a boolean for programs that follow YAML 1.1, such as Helm and Ansible.
 pub fn old_boolean(text: &str) -> Option<usize> {
-    let is_old =
-        |word: &str| ["yes", "no", "on", "off"].iter().any(|old| old.eq_ignore_ascii_case(word));
-    // Most files need not be parsed for this.
-    text.split(|c: char| !c.is_ascii_alphabetic()).find(|word| is_old(word))?;
-    let mut builder =
-        Builder { rules: Rules::Stored, left: text.len().saturating_mul(16), ..Builder::default() };
-    for (event, span) in Parser::new_from_str(text).map_while(Result::ok) {
-        if let Event::Scalar(word, ScalarStyle::Plain, _, None) = &event
-            && is_old(word)
-            && builder.awaited_name().is_none()
-        {
-            return Some(span.start.line());
-        }
-        builder.handle(event, span.start.line()).ok()?;
-    }
-    None
+    let (_, line) = differences(text).into_iter().find(|(it, _)| *it == Difference::OldBoolean)?;
+    line.try_into().ok()
 }
 
 /// Removes the indentation after [`SEPARATORS`] from a scalar that begins in this column.
@@ -129,6 +100,8 @@ struct Builder {
     left: usize,
     /// The line where the current document begins.
     line: u64,
+    /// The lines of each `<<` that follows another one, or one of its own names.
+    late_merges: Vec<u64>,
 }
 
 struct Collection {
@@ -151,10 +124,46 @@ enum Items {
 
 enum Name {
     Member(String),
-    Merge,
+    /// With its line.
+    Merge(u64),
 }
 
 impl Builder {
+    fn new(text: &str, rules: Rules, max_expansion: Option<usize>) -> Self {
+        let [small, large] =
+            MAX_GROWTH.map(|(factor, most)| text.len().saturating_mul(factor).min(most));
+        let left = small.max(large).min(max_expansion.unwrap_or(usize::MAX));
+        Self { rules, left, ..Self::default() }
+    }
+
+    /// `observe` gets each event with its line, before that is handled.
+    fn read(
+        &mut self,
+        text: &str,
+        mut observe: impl FnMut(&mut Self, &Event<'_>, u64),
+    ) -> Result<(), Diagnostic> {
+        let mut options = Options::default();
+        options.emit_comments = false;
+        for event in Parser::new_from_str_with_options(text, options) {
+            let (mut event, span) = event.map_err(|error| {
+                let (line, column) = (error.marker().line(), error.marker().col() + 1);
+                Diagnostic::new(format!("not YAML: {}", error.info()))
+                    .at_line(line as u64)
+                    .at_column(column)
+            })?;
+            if let Event::Scalar(text, style, ..) = &mut event
+                && self.rules == Rules::Manifest
+                && text.contains(SEPARATORS)
+            {
+                *text = unindented(text, *style, span.start.col()).into();
+            }
+            let line = span.start.line();
+            observe(self, &event, line as u64);
+            self.handle(event, line).map_err(|reason| reason.at_line(line as u64))?;
+        }
+        Ok(())
+    }
+
     fn handle(&mut self, event: Event<'_>, line: usize) -> Result<(), Diagnostic> {
         match event {
             Event::DocumentStart(..) => {
@@ -165,8 +174,11 @@ impl Builder {
             Event::Scalar(text, style, anchor, tag) => {
                 if let Some(name) = self.awaited_name() {
                     let is_merge = style == ScalarStyle::Plain && text == "<<";
-                    *name =
-                        Some(if is_merge { Name::Merge } else { Name::Member(text.to_string()) });
+                    *name = Some(if is_merge {
+                        Name::Merge(line as u64)
+                    } else {
+                        Name::Member(text.to_string())
+                    });
                     if anchor == 0 {
                         return Ok(());
                     }
@@ -276,7 +288,14 @@ impl Builder {
                     members.push((name, json));
                     Ok(())
                 }
-                Some(Name::Merge) => merge(&json, merged),
+                Some(Name::Merge(line)) => {
+                    let is_second = !merged.is_empty();
+                    merge(&json, merged)?;
+                    if is_second || merged.iter().any(|(name, _)| names.contains_key(name)) {
+                        self.late_merges.push(line);
+                    }
+                    Ok(())
+                }
                 None => Err("a name is missing".into()),
             },
         }

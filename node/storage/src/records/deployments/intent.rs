@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashSet};
 
 use kvs_client::DeploymentState;
-use kvs_client::full::{CheckResult, DeploymentKind, InstanceNeed, LastStage};
+use kvs_client::full::{CheckResult, DeploymentKind, DeploymentWriter, InstanceNeed, LastStage};
 use kvs_core::{Key, Kind, NodeId, Prefix, Timestamp, UnixMillis, Version, VersionId};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -37,8 +37,20 @@ pub struct StoredIntent {
 pub struct IntentRecord {
     #[serde(flatten)]
     pub intent: StoredIntent,
+    #[serde(flatten)]
+    pub provenance: Provenance,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub instances: BTreeMap<String, InstanceNeed>,
+}
+
+/// The fields of an intent that only describe its deployment to clients. Release 0.4 has recorded none of them.
+#[doc(hidden)]
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Provenance {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub writer: Option<DeploymentWriter>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reverses: Vec<String>,
 }
 
 /// The versions that a deployment has found. Its time does not identify them, since other nodes write concurrently.
@@ -118,6 +130,11 @@ impl View<'_> {
     ) -> Result<BTreeMap<String, InstanceNeed>, StoreError> {
         let record = self.parsed::<IntentRecord>(&DeploymentRecords::of(prefix).intent(id)?)?;
         Ok(record.map(|record| record.instances).unwrap_or_default())
+    }
+
+    #[doc(hidden)]
+    pub fn provenance(&self, prefix: &Key, id: &str) -> Result<Provenance, StoreError> {
+        Ok(self.parsed(&DeploymentRecords::of(prefix).intent(id)?)?.unwrap_or_default())
     }
 
     /// For a deployment of release 0.3, this is what its entry implies.

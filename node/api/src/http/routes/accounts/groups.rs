@@ -1,16 +1,18 @@
 //! `/api/groups` and their members.
 
 use http::StatusCode;
+use kvs_client::full::GroupReference;
 use kvs_client::{Group as GroupView, GroupMember, GroupPatch, NewAccount, Page};
 use kvs_core::account::Group;
-use kvs_core::{GroupId, UserId};
+use kvs_core::{GroupId, Key, UserId};
 use kvs_runtime::node::accounts::{MembershipChange, find_group};
 
 use super::{PageQuery, admin, existing_name, new_name, parse_scopes};
 use crate::http::handler::response::{json, json_with_status, no_content};
 use crate::http::handler::{acks, json_body};
-use crate::http::openapi::describe::{Description, response_with};
-use crate::http::{Call, HandlerResult};
+use crate::http::openapi::describe::{Description, response_with, text};
+use crate::http::{Call, HandlerResult, Problem};
+use crate::operations::metadata;
 
 /// `GET /api/groups`.
 pub(crate) async fn list(mut call: Call) -> HandlerResult {
@@ -54,6 +56,23 @@ pub(crate) async fn read(call: Call, text: String) -> HandlerResult {
 
 pub(crate) fn describe_read(operation: Description) -> Description {
     operation.summary("Reads a group").answers::<GroupView>(200, "The group.")
+}
+
+/// `GET /api/groups/{name}/id`.
+pub(crate) async fn read_id(mut call: Call, name: String) -> HandlerResult {
+    let key = call.query.take("key").ok_or_else(|| Problem::query("key", "is missing"))?;
+    call.query.finish()?;
+    let id = metadata::group_id(&call, &Key::client(&key)?, &existing_name("group", &name)?)?;
+    json(&GroupReference { id: id.uuid() })
+}
+
+pub(crate) fn describe_read_id(operation: Description) -> Description {
+    operation
+        .summary("Looks up the id of a group, in order to give a key to it")
+        .details("The caller must be in the group, or have `admin:resources:update` for the key or `admin:groups:read`.")
+        .query("key", text(), "The key or prefix that is to get the group.")
+        .answers::<GroupReference>(200, "The id.")
+        .refuses(&[404])
 }
 
 /// `PATCH /api/groups/{name}`.

@@ -1,6 +1,6 @@
 //! `/api/import`: what a file would write, for the import of the web console.
 
-use kvs_client::ParsedFile;
+use kvs_client::full::ParsedFile;
 use kvs_formats::import::{Decimal, Format, Keys, Options, Rename};
 
 use crate::http::handler::response::json;

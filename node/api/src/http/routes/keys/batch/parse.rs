@@ -13,7 +13,7 @@ use kvs_core::decide::Expiry;
 use kvs_core::value::{ContentType, Value};
 use kvs_core::{Body, Key, json};
 use serde::de::value::MapDeserializer;
-use serde::de::{DeserializeSeed, Error as _, MapAccess, SeqAccess, Visitor};
+use serde::de::{DeserializeSeed, Error as _, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::error::Category;
 use serde_json::value::RawValue;
@@ -178,9 +178,17 @@ pub(crate) fn deployment(
         "stage",
         "last_stage",
         "instances",
+        "hold",
+        "writer",
     ];
     let (items, deployment) = request(body, settings, "a deployment", fields)?;
     Ok((deployment, all_or_none(items.unwrap_or_default(), body, settings)?))
+}
+
+/// Parses the items of a deployment that is only planned.
+pub(crate) fn planned(body: &Bytes, settings: &Settings) -> Result<Atomic, Problem> {
+    let (items, IgnoredAny) = request(body, settings, "a list of changes", &["items"])?;
+    Ok(all_or_none(items.unwrap_or_default(), body, settings)?)
 }
 
 /// Parses an object with these fields into its items, and a `T` of the others.

@@ -1,0 +1,241 @@
+//! Finds the settings of a layer that do not override what their author meant. Only their descriptions read files.
+//!
+//! All layers go into one tree of the segments of their keys and the names of their fields.
+
+mod findings;
+
+use std::collections::{HashMap, HashSet};
+
+use kvs_formats::diagnostic::Diagnostic;
+use kvs_formats::import::members;
+
+use self::findings::{Finding, Mistake, Setting};
+use super::layers::Values;
+use super::target::FileValue;
+
+/// Deeper maps cannot be merged.
+const MAX_DEPTH: usize = 128;
+/// The findings of each severity that are described. Each reads two files again.
+const MAX_FINDINGS: usize = 100;
+
+/// Returns the reasons against the layers, and the notices about them.
+pub(super) fn find(layers: &[Values], merges: bool) -> (Vec<Diagnostic>, Vec<Diagnostic>) {
+    let mut tree = Tree { merges, nodes: vec![Node::default()], ..Tree::default() };
+    for (layer, values) in layers.iter().enumerate().filter(|_| layers.len() > 1) {
+        for (key, entry) in values {
+            tree.add(key, entry, layer);
+        }
+        tree.compare_names(layer);
+    }
+    tree.findings.map(|all| all.iter().map(Finding::describe).collect()).into()
+}
+
+#[derive(Default)]
+struct Tree<'a> {
+    merges: bool,
+    /// In the order in which the layers first name them, which is that of a merged document.
+    nodes: Vec<Node<'a>>,
+    children: HashMap<(usize, String), usize>,
+    /// The values of earlier layers by their relaxed names, and those of the current layer.
+    earlier: HashMap<u64, Vec<usize>>,
+    current: Vec<usize>,
+    /// Those that are refused, and the others.
+    findings: [Vec<Finding<'a>>; 2],
+}
+
+#[derive(Default)]
+struct Node<'a> {
+    parent: usize,
+    name: String,
+    /// A hash of its path without case, dashes, underscores and indexes. The text would take memory for each level.
+    relaxed: u64,
+    /// Whether its path has an index such as `[0]`.
+    is_item: bool,
+    is_overridden: bool,
+    last: Option<Assignment<'a>>,
+    /// The last layer that has dropped all that earlier ones have below it.
+    cleared: usize,
+}
+
+#[derive(Clone, Copy)]
+struct Assignment<'a> {
+    entry: &'a FileValue,
+    layer: usize,
+    text: &'a str,
+    is_map: bool,
+}
+
+impl Assignment<'_> {
+    /// The name in a text such as `port:5`, which may be a field that lacks its space.
+    fn field(&self) -> Option<&str> {
+        let (name, rest) = self.text.strip_prefix('"')?.split_once([':', '='])?;
+        (!rest.starts_with("//")).then(|| name.trim())
+    }
+
+    fn is_empty(&self) -> bool {
+        ["null", "{}", "[]", "\"\""].contains(&self.text)
+    }
+}
+
+impl<'a> Tree<'a> {
+    fn add(&mut self, key: &str, entry: &'a FileValue, layer: usize) {
+        let text = str::from_utf8(entry.value.as_bytes()).unwrap_or_default();
+        let whole = Assignment { entry, layer, text, is_map: false };
+        let segments = key.split('/').count();
+        let root = entry.document().map(|document| document.split('/').count());
+        let mut node = 0;
+        for (name, depth) in key.split('/').zip(1..) {
+            node = self.child(node, name.to_owned());
+            // The maps of a split document have no keys.
+            if depth < segments && root.is_some_and(|root| depth >= root) {
+                let map = Assignment { text: "", is_map: true, ..whole };
+                self.assign(node, map, root == Some(depth));
+            }
+        }
+        if root.is_none() {
+            self.nodes[node].is_overridden |= self.nodes[node].last.replace(whole).is_some();
+            return self.current.push(node);
+        }
+        if !self.merges {
+            self.nodes[node].cleared = layer;
+        }
+        self.visit(node, whole, root == Some(segments), 0);
+    }
+
+    fn visit(&mut self, node: usize, value: Assignment<'a>, is_root: bool, depth: usize) {
+        let is_map = value.text.starts_with('{');
+        self.assign(node, Assignment { is_map, ..value }, is_root);
+        if !is_map {
+            self.nodes[node].cleared = value.layer;
+            return self.current.push(node);
+        }
+        for (name, json) in members(value.text).into_iter().flatten().filter(|_| depth < MAX_DEPTH)
+        {
+            let child = self.child(node, name);
+            self.visit(child, Assignment { text: json.get(), ..value }, false, depth + 1);
+        }
+    }
+
+    fn child(&mut self, parent: usize, name: String) -> usize {
+        let Self { nodes, children, .. } = self;
+        *children.entry((parent, name)).or_insert_with_key(|(_, name)| {
+            let Node { relaxed, is_item, .. } = nodes[parent];
+            let is_index = |at: &usize| name[at + 1..].starts_with(|c: char| c.is_ascii_digit());
+            let index = name.find('[').filter(is_index);
+            let relaxed =
+                if is_item { relaxed } else { hash(relaxed, &name[..index.unwrap_or(name.len())]) };
+            let is_item = is_item || index.is_some();
+            nodes.push(Node { parent, name: name.clone(), relaxed, is_item, ..Node::default() });
+            nodes.len() - 1
+        })
+    }
+
+    fn assign(&mut self, node: usize, new: Assignment<'a>, is_root: bool) {
+        let differs = |old: &Assignment<'_>| {
+            old.is_map != new.is_map && old.layer < new.layer && old.entry.document().is_some()
+        };
+        if let Some(old) = self.nodes[node].last.filter(differs).filter(|_| self.is_kept(node))
+            && let Some(mistake) = self.of_shapes(node, [old, new], is_root)
+        {
+            let [first, second] =
+                if mistake == Mistake::Document && new.is_map { [old, new] } else { [new, old] };
+            self.report(mistake, [(node, first), (node, second)]);
+        }
+        let old = self.nodes[node].last.replace(new);
+        self.nodes[node].is_overridden |= old.is_some();
+    }
+
+    fn of_shapes(
+        &self,
+        node: usize,
+        [old, new]: [Assignment<'_>; 2],
+        is_root: bool,
+    ) -> Option<Mistake> {
+        let replaces_with_text = self.merges && new.text.starts_with(['"', '[']);
+        if is_root && (replaces_with_text || old.field().or(new.field()).is_some()) {
+            return Some(Mistake::Document);
+        }
+        if new.field().is_some_and(|name| self.children.contains_key(&(node, name.to_owned()))) {
+            return Some(Mistake::MissingSpace);
+        }
+        (self.merges && !old.is_empty() && !new.is_empty()).then_some(Mistake::Shape)
+    }
+
+    /// Finds the values of earlier layers that stay, although this layer has their names in another spelling.
+    fn compare_names(&mut self, layer: usize) {
+        let (current, mut compared) = (std::mem::take(&mut self.current), HashSet::new());
+        for &node in &current {
+            let Node { relaxed, is_item, is_overridden, last, .. } = self.nodes[node];
+            let Some(new) =
+                last.filter(|_| (is_item || !is_overridden) && compared.insert(relaxed))
+            else {
+                continue;
+            };
+            let stays = |&other: &usize| {
+                let old = self.nodes[other].last.filter(|old| old.layer < layer && !old.is_map)?;
+                let differs = old.text != "null" && (is_item || old.text != new.text);
+                (differs && self.is_kept(other)).then_some((other, old))
+            };
+            if let Some((other, old)) =
+                self.earlier.get(&relaxed).and_then(|all| all.iter().find_map(stays))
+            {
+                let mistake =
+                    self.of_names([other, node], old.entry.document() == new.entry.document());
+                self.report(mistake, [(node, new), (other, old)]);
+            }
+        }
+        for node in current {
+            self.earlier.entry(self.nodes[node].relaxed).or_default().push(node);
+        }
+    }
+
+    fn of_names(&self, nodes: [usize; 2], share_a_document: bool) -> Mistake {
+        let [old, new] = nodes;
+        if self.nodes[old].is_item || self.nodes[new].is_item {
+            return Mistake::ListItem;
+        }
+        if self.names(old).join(".") != self.names(new).join(".") {
+            return Mistake::Spelling;
+        }
+        Mistake::Dots {
+            is_defeated: self.merges && share_a_document && self.path(old) > self.path(new),
+        }
+    }
+
+    /// Whether no later layer has dropped its value with a map above it.
+    fn is_kept(&self, node: usize) -> bool {
+        let layer = self.nodes[node].last.map_or(0, |last| last.layer);
+        self.path(self.nodes[node].parent)
+            .into_iter()
+            .all(|above| self.nodes[above].cleared <= layer)
+    }
+
+    fn path(&self, node: usize) -> Vec<usize> {
+        let above = std::iter::successors(Some(node), |at| Some(self.nodes[*at].parent));
+        let mut path: Vec<_> = above.take_while(|at| *at != 0).collect();
+        path.reverse();
+        path
+    }
+
+    fn names(&self, node: usize) -> Vec<String> {
+        self.path(node).into_iter().map(|at| self.nodes[at].name.clone()).collect()
+    }
+
+    fn report(&mut self, mistake: Mistake, settings: [(usize, Assignment<'a>); 2]) {
+        let severity = usize::from(!mistake.is_refused());
+        if self.findings[severity].len() < MAX_FINDINGS {
+            let settings =
+                settings.map(|(node, it)| Setting { entry: it.entry, path: self.names(node) });
+            self.findings[severity].push(Finding { mistake, settings });
+        }
+    }
+}
+
+/// Continues FNV-1a with a separator and a name. To .NET, a colon is a separator too.
+fn hash(above: u64, name: &str) -> u64 {
+    let kept = name.chars().filter(|c| !matches!(c, '-' | '_')).flat_map(char::to_lowercase);
+    let step = |hash: u64, c| {
+        (hash ^ u64::from(if c == ':' { '.' } else { c })).wrapping_mul(0x100_0000_01b3)
+    };
+    std::iter::once('.').chain(kept).fold(above, step)
+}

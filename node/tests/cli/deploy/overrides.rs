@@ -1,0 +1,67 @@
+//! Layers that do not override what their authors meant.
+
+use super::layers::{LAYERS, MERGED, SPLIT};
+use super::{Shop, prints};
+
+const BASE: &str = "name: shop\ndb:\n  host: a\n  port: 1\n";
+
+fn layers(fields: &str, name: &str, [base, prod]: [&str; 2]) -> Shop {
+    let files = [(&*format!("base/{name}"), base), (&*format!("prod/{name}"), prod)];
+    Shop::without_node(&[LAYERS, fields], files)
+}
+
+#[test]
+fn a_typo_that_would_replace_a_map_is_refused() {
+    for fields in [MERGED, &format!("{MERGED}{SPLIT}"), SPLIT, "read: {parse: true}"] {
+        for (texts, reason) in [
+            ([BASE, "replicas:3"], "prod/a.yaml: it is not a map"),
+            (["replicas=3", BASE], "base/a.yaml: it is not a map"),
+        ] {
+            prints(&layers(fields, "a.yaml", texts).offline().code(1), [reason]);
+        }
+    }
+    for (prod, reason) in [
+        ("- replicas: 3", "prod/a.yaml: it is not a map"),
+        (
+            "name: b\ndb:\n  port:2",
+            "prod/a.yaml: line 2: a text would replace the map db of config/base/a.yaml:2",
+        ),
+    ] {
+        prints(&layers(MERGED, "a.yaml", [BASE, prod]).offline().code(1), [reason]);
+    }
+}
+
+#[test]
+fn a_setting_that_spring_would_take_from_the_base_is_refused() {
+    let base = "spring:\n  name: shop\nspring.url: test";
+    let refused = layers(MERGED, "a.yaml", [base, "spring:\n  url: live"]).offline().code(1);
+    prints(&refused, ["prod/a.yaml: line 2: spring.url does not override", "base/a.yaml:3"]);
+}
+
+#[test]
+fn a_plausible_override_keeps_its_result_and_gets_a_notice() {
+    for (name, texts, notice) in [
+        ("a.yaml", [BASE, "db.port: 2"], "line 1: db.port does not override the same setting"),
+        ("a.yaml", ["max-size: 1", "\nmaxSize: 2"], "line 2: maxSize does not override max-size"),
+        ("a.json", [r#"{"Log": {"Level": 1}}"#, r#"{"log:level": 2}"#], "override Log.Level"),
+        ("a.yaml", [BASE, "db: false"], "line 1: db is a map in only one"),
+        ("a.yaml", [BASE, "false"], "prod/a.yaml: a is a map in only one"),
+        ("a.properties", ["h[0]=a\nh[1]=b", "h[0]=c"], "line 1: h[0] leaves h[1]"),
+    ] {
+        prints(&layers(MERGED, name, texts).offline().success(), [notice]);
+    }
+}
+
+#[test]
+fn an_ordinary_override_gets_no_notice() {
+    for (name, texts) in [
+        ("a.yaml", [BASE, "db: {port: 2, user: 'b:c'}"]),
+        ("a.yaml", [BASE, "db: null"]),
+        ("a.yaml", ["db: {}\ntls:", "db: a\ntls: {port: 1}"]),
+        ("a.yaml", ["[1]", "[2]"]),
+        ("a.yaml", ["a.b: 1\nA: 1\na: 1", "a.b: 2\nA: 2"]),
+        ("a.properties", ["h[0]=a\nb=1", "h[0]=c\nh[1]=d"]),
+    ] {
+        layers(MERGED, name, texts).offline().success().stderr("");
+    }
+}
