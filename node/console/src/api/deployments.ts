@@ -29,3 +29,24 @@ export async function currentDeployments(api: Api, prefix: string, signal: Abort
   } while (after !== null);
   return all;
 }
+
+/** Nodes of release 0.3 record no intent. */
+const isApply = ({ intent, undoes, restores }: Deployment) => (intent ? intent.kind === "apply" : !undoes && !restores);
+
+/** The newest deployment that has written files to the prefix, even if it was undone. */
+export async function lastApply(api: Api, prefix: string, signal: AbortSignal): Promise<Deployment | undefined> {
+  let after: string | null = null;
+  do {
+    const page: Page<Deployment> = await deploymentsPage(api, prefix, { after }, signal);
+    const found = page.items.find((deployment) => deployment.prefix === prefix && isApply(deployment));
+    if (found !== undefined) return found;
+    after = page.next;
+  } while (after !== null);
+  return undefined;
+}
+
+/** `NAMESPACE/NAME` of the KvsConfigMap that has made a deployment. Records from before 0.5 have it only in the message. */
+export function configMapOf({ intent, message }: Deployment): string | undefined {
+  if (!intent?.writer) return /, by KvsConfigMap (\S+)$/.exec(message)?.[1];
+  return (intent.writer.kind === "KvsConfigMap" && intent.writer.name) || undefined;
+}

@@ -24,6 +24,7 @@ export type Explanation = Schemas["Explanation"];
 export type Group = Schemas["Group"];
 export type GroupMember = Schemas["GroupMember"];
 export type Health = Schemas["Health"];
+export type ImportProblem = Schemas["ImportProblem"];
 export type Instance = Schemas["Instance"];
 export type ItemMetadata = Schemas["ItemMetadata"];
 export type LinkStatus = Schemas["LinkStatus"];

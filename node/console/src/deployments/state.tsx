@@ -27,7 +27,13 @@ function badgeOf({ state, intent, current }: Deployment): Badge {
 
 export function State({ deployment }: { deployment: Deployment }) {
   const [tone, title] = badgeOf(deployment);
-  return <span class={`badge ${tone}`}>{title}</span>;
+  return (
+    <>
+      <span class={`badge ${tone}`}>{title}</span>
+      {deployment.held && " "}
+      {deployment.held && <span class="badge warn">has a hold</span>}
+    </>
+  );
 }
 
 export const Commit = ({ commit }: { commit: string }) => (

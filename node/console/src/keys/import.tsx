@@ -3,6 +3,7 @@
 import { useState } from "preact/hooks";
 import { ApiError, TOO_LARGE, tooLarge } from "../api/client";
 import type { operations } from "../api/schema";
+import type { ImportProblem } from "../api/types";
 import { capture, curl, curlBatch, kvs, type Option, shell } from "../commands";
 import { usePage } from "../ui/context";
 import { Dialog, Field } from "../ui/dialog";
@@ -17,6 +18,10 @@ interface Parsed {
   format: string;
   /** Entries that cannot be written, with the reason. */
   invalid: string[];
+  /** The same, with what would help apart from the reason. Nodes before 0.5 omit this and `notices`. */
+  problems?: ImportProblem[];
+  /** Places that other programs would read differently. */
+  notices?: string[];
   /** Numbers of entries without a meaning here, by kind. */
   left_out: Record<string, number>;
 }
@@ -40,8 +45,6 @@ const SOURCES: Record<Source, string> = {
 };
 
 const rulesOf = (text: string) => text.split("\n").filter((rule) => rule !== "");
-
-const NOT_RECOGNISED = /^the format is not recognised: (.+); name it in/;
 
 const USE_COMMAND = "The line for kvs below imports files of any size.";
 const BATCH = 500;
@@ -99,8 +102,6 @@ export function Import({ folder, onClose, onDone }: { folder: string; onClose: (
         }
         return read;
       } catch (error) {
-        const reason = error instanceof ApiError ? NOT_RECOGNISED.exec(error.message)?.[1] : undefined;
-        if (reason) throw ApiError.own("The format is not recognised", `The reason: ${reason}. Choose it above.`);
         throw tooLarge(error, "This file is too large for the console", `It has ${size(file.size)}. ${USE_COMMAND}`);
       }
     },
@@ -252,14 +253,10 @@ export function Import({ folder, onClose, onDone }: { folder: string; onClose: (
   );
 }
 
-/** How the node ends its reason if another name would do. */
-const ADVICE = /; use --rename (.+)$/s;
-/** The same if a number has two meanings. */
-const DECIMAL_ADVICE = /; pass --decimal .+$/;
-
 function Preview({ parsed, rename }: { parsed: Parsed; rename: (rule: string) => void }) {
-  const { items, invalid, left_out, format } = parsed;
-  const advised = new Set(invalid.flatMap((reason) => ADVICE.exec(reason)?.[1] ?? []));
+  const { items, invalid, notices = [], left_out, format } = parsed;
+  const problems = parsed.problems ?? invalid.map((reason): ImportProblem => ({ reason }));
+  const advised = new Set(problems.flatMap((problem) => problem.rename ?? []));
   return (
     <div class="preview" role="status">
       <p>
@@ -274,9 +271,10 @@ function Preview({ parsed, rename }: { parsed: Parsed; rename: (rule: string) =>
         ))}
         {items.length > SHOWN && <li>…</li>}
       </ul>
-      {invalid.slice(0, SHOWN).map((reason) => (
+      {problems.slice(0, SHOWN).map(({ reason, decimal }) => (
         <p class="failure" key={reason}>
-          <Name>{reason.replace(ADVICE, "").replace(DECIMAL_ADVICE, "; choose the decimal mark above")}</Name>
+          <Name>{reason}</Name>
+          {decimal && "; choose the decimal mark above"}
         </p>
       ))}
       <div class="row">
@@ -286,6 +284,11 @@ function Preview({ parsed, rename }: { parsed: Parsed; rename: (rule: string) =>
           </button>
         ))}
       </div>
+      {notices.map((notice) => (
+        <p class="advice" key={notice}>
+          <Name>{notice}</Name>
+        </p>
+      ))}
     </div>
   );
 }

@@ -3,7 +3,7 @@ import { findNodeAtLocation, parseTree } from "jsonc-parser";
 import { type Api, keyRoute } from "../api/client";
 import { currentDeployments } from "../api/deployments";
 import type { Deployment, DeploymentChange, DeploymentPreview, DeploymentRequest } from "../api/types";
-import { curl, kvs, STRICT } from "../commands";
+import { curl, kvs, type Option, STRICT } from "../commands";
 import type { Identity } from "../identity";
 import { fromBase64, type Value } from "../keys/value";
 import type { CommandLines } from "../ui/parts";
@@ -86,10 +86,11 @@ export function readLines(
 }
 
 export function reversalLines({ server, who }: Identity, { prefix, id }: Deployment, request: DeploymentRequest) {
+  const hold: Option[] = request.hold ? [["--hold"]] : [];
   return {
     kvs: request.undo
-      ? kvs(server, "deployment undo", [prefix, id])
-      : kvs(server, "rollback", [prefix], [["--to", id]]),
+      ? kvs(server, "deployment undo", [prefix, id], hold)
+      : kvs(server, "rollback", [prefix], [["--to", id], ...hold]),
     curl: curl({
       method: "POST",
       url: `${server}/${keyRoute(prefix, "_deployments")}`,

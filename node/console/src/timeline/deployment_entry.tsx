@@ -23,7 +23,7 @@ interface Props {
 
 export function DeploymentEntry({ deployment, versions, view }: Props) {
   const { identity } = usePage();
-  const { prefix, message, state, current, intent } = deployment;
+  const { prefix, message, state, current, intent, held } = deployment;
   const hasChanges = keysOf(deployment) > 0 || Boolean(intent?.schemas?.length);
   const mayWrite = may(identity, "write", prefix);
   const reverse = (reversal: Reversal) => view.open({ kind: "reversal", reversal, deployment });
@@ -37,6 +37,11 @@ export function DeploymentEntry({ deployment, versions, view }: Props) {
         <State deployment={deployment} />
         {current && <span class="badge">current</span>}
         <div class="row end">
+          {mayWrite && held && (
+            <button type="button" onClick={() => view.open({ kind: "lift", deployment })}>
+              Lift the hold…
+            </button>
+          )}
           {mayWrite && !current && intent?.kind !== "commit" && (
             <button type="button" onClick={() => reverse("restore")}>
               Return to this…

@@ -12,6 +12,7 @@ import { ChangeSides } from "./change";
 import { DeliveryDialog } from "./delivery";
 import type { Change, Reversal } from "./deployment";
 import type { Write } from "./entries";
+import { LiftDialog } from "./holds";
 import { ReversalDialog } from "./reversal_dialog";
 import type { Target } from "./rollback";
 import { RollbackDialog } from "./rollback_dialog";
@@ -22,7 +23,7 @@ export type Opened =
   | { kind: "change"; change: Change }
   | { kind: "since" | "restore-version"; uuid: string }
   | { kind: "time"; target: Partial<Target> }
-  | { kind: "delivery"; deployment: Deployment }
+  | { kind: "delivery" | "lift"; deployment: Deployment }
   | { kind: "reversal"; reversal: Reversal; deployment: Deployment };
 
 interface Props {
@@ -71,6 +72,8 @@ export function OpenedDialog({ opened, path, now, open, onChange }: Props) {
       );
     case "delivery":
       return <DeliveryDialog deployment={opened.deployment} onClose={onClose} />;
+    case "lift":
+      return <LiftDialog deployment={opened.deployment} onClose={onClose} onDone={onDone} />;
     case "reversal":
       return <ReversalDialog {...opened} onClose={onClose} onChange={onChange} />;
   }

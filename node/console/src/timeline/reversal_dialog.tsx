@@ -11,6 +11,7 @@ import { useAction, useResource } from "../ui/resource";
 import { type Plan, preview, type Reversal, reversalLines, reversalRequest } from "./deployment";
 import { ChangeList } from "./deployment_entry";
 import { idOf } from "./entries";
+import { HoldChoice } from "./holds";
 import { ShortList } from "./parts";
 import { adviceOn, leavesDoubt, outcomeOf, reasonOf } from "./refusals";
 
@@ -30,7 +31,8 @@ const WORDS: Record<Reversal, { title: string; effect: string }> = {
 export function ReversalDialog(props: Props) {
   const { reversal, deployment, onClose } = props;
   const { identity } = usePage();
-  const { plan, error, perform, isInDoubt } = useReversal(props);
+  const [hold, setHold] = useState(false);
+  const { plan, error, perform, isInDoubt } = useReversal(props, hold);
   const isPossible = plan !== undefined && plan.refusals.length === 0;
   const keys = plan?.changes.length ?? 0;
   return (
@@ -58,14 +60,11 @@ export function ReversalDialog(props: Props) {
       {reversal === "restore" && isUnchecked(deployment) && (
         <p class="advice">These values have not passed their check.</p>
       )}
+      {/* Another choice makes another request, which could no longer repeat one that may have been written. */}
+      <HoldChoice prefix={deployment.prefix} hold={hold} onChange={setHold} disabled={isInDoubt || perform.running} />
       <Failure error={error}>{error && <p>{adviceOn(error)}</p>}</Failure>
       {plan === undefined && error === undefined && <Loading />}
       {plan !== undefined && <Preview plan={plan} />}
-      {isPossible && (
-        <p class="advice">
-          Your files stay as they are. Revert the change there too, or the next <code>kvs apply</code> brings it back.
-        </p>
-      )}
       {plan !== undefined && <Command lines={() => reversalLines(identity, deployment, plan.request)} />}
       {perform.error !== undefined && (
         <p class="advice">
@@ -76,13 +75,15 @@ export function ReversalDialog(props: Props) {
   );
 }
 
-function useReversal({ reversal, deployment, onClose, onChange }: Props) {
+function useReversal({ reversal, deployment, onClose, onChange }: Props, hold: boolean) {
   const { identity, notify } = usePage();
   const { api } = identity;
   const { prefix } = deployment;
-  const { data, error, loading, reload } = useResource(idOf(deployment), async (signal) =>
-    preview(api, prefix, await reversalRequest(api, reversal, deployment, signal), signal),
-  );
+  const { data, error, loading, reload } = useResource(`${idOf(deployment)} ${hold}`, async (signal) => {
+    const request = await reversalRequest(api, reversal, deployment, signal);
+    // Nodes before 0.5 refuse the field even if it is false.
+    return preview(api, prefix, hold ? { ...request, hold } : request, signal);
+  });
   const plan = loading || error !== undefined ? undefined : data;
   const [isInDoubt, setInDoubt] = useState(false);
   const perform = useAction(async () => {

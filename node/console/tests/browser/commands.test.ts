@@ -275,7 +275,7 @@ test.each(["stock.csv", "stock.txt"])("importing %s, whose numbers need a decima
   const dialog = page.getByRole("dialog");
   await dialog.locator("input[type=file]").setInputFiles(file);
   await dialog.getByLabel("Column with the keys").pressSequentially("article");
-  await dialog.getByText("the number is ambiguous; choose the decimal mark above").waitFor();
+  await dialog.getByText("the number is ambiguous (found: 1.200); choose the decimal mark above").waitFor();
   await dialog.getByLabel("Decimal mark").selectOption("Comma: 1.200,5");
   const submit = dialog.getByRole("button", { name: "Import 1 key" });
   await submit.waitFor();

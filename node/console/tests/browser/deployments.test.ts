@@ -84,6 +84,48 @@ test("a deployment is rolled back after a preview, with rights for one prefix an
   await close(page);
 });
 
+test("a hold keeps the bad values of a KvsConfigMap out until it is lifted", async () => {
+  const prefix = "team/hold";
+  const writer = { kind: "KvsConfigMap", name: "shop/settings" };
+  const applyBad = (id: string) => deployAt({ url: node.url, token: ci }, prefix, { id, message: id, writer }, BAD);
+  await deploy(prefix, "d-good", GOOD);
+  await applyBad("d-bad");
+  const page = await open(node, `#/keys/${prefix}?tab=timeline`, { token: ci });
+  const dialog = page.getByRole("dialog");
+  await entry(page, "d-bad").getByRole("button", { name: "Roll back…" }).click();
+  await dialog.getByText("KvsConfigMap shop/settings deploys them, and will overwrite").waitFor();
+  await dialog.getByRole("checkbox", { name: "Hold" }).check();
+  await dialog.getByText("The hold ends with the first apply").waitFor();
+  expect(await lines(dialog)).toEqual([expect.stringContaining(" --hold "), expect.stringContaining('"hold":true')]);
+  await confirm(page, "Roll back 2 keys");
+  const undo = entry(page, "Undo d-bad");
+  await undo.getByText("has a hold").waitFor();
+  await expect(applyBad("d-refused")).rejects.toThrow("kvs deployment lift");
+  expect(contentOf(prefix)).toEqual(GOOD);
+
+  await undo.getByRole("button", { name: "Lift the hold…" }).click();
+  await dialog.getByText("KvsConfigMap shop/settings will do so").waitFor();
+  expect(await accessibilityFaults(page)).toEqual([]);
+  await confirm(page, "Lift the hold");
+  await undo.getByText("has a hold").waitFor({ state: "detached" });
+  await applyBad("d-again");
+  await close(page);
+});
+
+test.each([0, 1])("the command line %i makes a hold, and lifts it", async (at: number) => {
+  const page = await twoDeployments(`team/held${at}`);
+  const dialog = page.getByRole("dialog");
+  await entry(page, "Open the shop").getByRole("button", { name: "Return to this…" }).click();
+  await dialog.getByText("the next kvs apply brings it back").waitFor();
+  await dialog.getByRole("checkbox", { name: "Hold" }).check();
+  run(node, (await lines(dialog))[at] ?? "", ci);
+  await page.reload();
+  await page.getByRole("button", { name: "Lift the hold…" }).click();
+  run(node, (await lines(dialog))[at] ?? "", ci);
+  await deploy(`team/held${at}`, "d-again", BAD);
+  await close(page);
+});
+
 test("a key that was changed by hand shows as drift, and refuses the whole rollback", async () => {
   const page = await twoDeployments("team/drift");
   await bad(page).getByText("Nodes: 1 of 1").waitFor();
