@@ -164,7 +164,8 @@ def ordinary_env(random: Random) -> Case:
 
 
 def env_value(random: Random) -> Case:
-    parts = ["a", "1", " ", "\t", "\u00a0", "#", " #", "=", "'", '"', "`", "\\", "\\\\", "\\n", "\\'", '\\"', "\\$", "\\x41", "$", "$$", "{", "}",
+    # A plan does not print control characters such as \a, so the letter is no escape.
+    parts = ["c", "1", " ", "\t", "\u00a0", "#", " #", "=", "'", '"', "`", "\\", "\\\\", "\\n", "\\'", '\\"', "\\$", "\\x41", "$", "$$", "{", "}",
              "$HOST", "${HOST}", "${PORT:-1}", "${PORT-1}", "${UNSET}", "${PATH}", "${}", "é"]
     quote = random.choice(["", "'", '"'])
     value = random.choice([some(random, parts, 4)] * 3 + [odd_scalar(random)])

@@ -8,6 +8,7 @@ Ordinary files must give the same value without any message. `run` installs the 
 import collections
 import dataclasses
 import json
+import math
 import re
 import subprocess
 import sys
@@ -31,7 +32,8 @@ class Outcome:
     # The JSON or text of each key below that of the file. A document has the empty name.
     texts: dict[str, str] = dataclasses.field(default_factory=dict)
     messages: list[str] = dataclasses.field(default_factory=list)
-    is_refused: bool = False
+    # A plan that fails prints its notices too, so this includes cases that only have a notice.
+    is_removed: bool = False
 
 
 def as_values(outcomes: list[Outcome], _folder: Path) -> list[object]:
@@ -42,7 +44,8 @@ def through_spring(outcomes: list[Outcome], folder: Path) -> list[object]:
     """Spring reads what KVS stores, too, and only its own rules say which property a name stands for."""
     files = [folder / f"{number}.{'yaml' if '' in outcome.texts else 'keys'}" for number, outcome in enumerate(outcomes)]
     for file, outcome in zip(files, outcomes, strict=True):
-        file.write_text(outcome.texts.get("", json.dumps(outcome.texts)))
+        # JSON is YAML for Spring only if it escapes the line breaks of YAML 1.1.
+        file.write_text(re.sub("[\x85\u2028\u2029]", lambda it: json.dumps(it[0])[1:-1], outcome.texts.get("", json.dumps(outcome.texts))))
     return tools.spring([[file] for file in files])
 
 
@@ -89,7 +92,7 @@ def plan(kvs: str, folder: Path, files: tools.Files) -> list[Outcome]:
             for number in set(re.findall(r"\bcase(\d+)\.", message)):
                 named[int(number)].append(message)
         for number, messages in named.items():
-            outcomes[number] = Outcome(messages=messages, is_refused=done.returncode != 0)
+            outcomes[number] = Outcome(messages=messages, is_removed=done.returncode != 0)
         if done.returncode == 0:
             break
         if done.returncode != 1 or not named:
@@ -113,6 +116,8 @@ def comparable(value: object, rounds: bool) -> object:
         return [comparable(item, rounds) for item in value]
     if isinstance(value, bool):
         return ("boolean", value)
+    if rounds and isinstance(value, float) and math.isinf(value):
+        return {"number": json.dumps(value)}
     return float(value) if rounds and isinstance(value, int) else value
 
 
@@ -129,13 +134,13 @@ def names_place(case: Case, message: str) -> bool:
 
 def judge(case: Case, outcome: Outcome, expected: object, actual: object, rounds: bool) -> str:
     """The verdict, in capitals if it is a failure."""
-    is_equal = not outcome.is_refused and comparable(expected, rounds) == comparable(actual, rounds)
+    is_equal = not outcome.is_removed and comparable(expected, rounds) == comparable(actual, rounds)
     if case.is_ordinary:
         return "NOISY" if outcome.messages else "ordinary" if is_equal else "DIFFERENT"
     if is_equal:
         return "equal"
     if any(names_place(case, message) for message in outcome.messages):
-        return "refused" if outcome.is_refused else "noticed"
+        return "refused or noticed"
     if expected is None and not case.is_mistake:
         return "invalid for the reader"
     return "MISPLACED" if outcome.messages else "DIFFERENT"

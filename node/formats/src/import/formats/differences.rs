@@ -19,6 +19,9 @@ pub(super) enum Difference {
     Tag,
     MergeOrder,
     LineBreak,
+    OpenBlock,
+    Indicator,
+    TrailingSpace,
     Reference,
     Dollar,
     Backslash,
@@ -84,6 +87,16 @@ impl Difference {
             Self::LineBreak => {
                 "U+0085, U+2028 and U+2029 are characters here, but line breaks in YAML 1.1; write an escape within double \
                  quotes"
+            }
+            Self::OpenBlock => {
+                "this block ends with a line break here, but not for other readers of YAML, because the file has none at its \
+                 end; add one, or write `|-` or `>-`"
+            }
+            Self::Indicator => {
+                "within brackets, Helm reads a `?` before a word or a `:` after it differently; add a space or quotation marks"
+            }
+            Self::TrailingSpace => {
+                "the space at the end of a quoted line is dropped here, but kept by node-config; remove it"
             }
             Self::Reference => {
                 "a reference to a variable stays as it is here, but Docker Compose or python-dotenv replaces it"

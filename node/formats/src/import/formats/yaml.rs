@@ -8,7 +8,7 @@ use std::collections::HashMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use granit_parser::{Event, Options, Parser, ScalarStyle, Tag};
+use granit_parser::{Event, Options, Parser, ScalarStyle, Span, Tag};
 use kvs_system::text::escaped;
 use serde_json::value::RawValue;
 
@@ -136,11 +136,11 @@ impl Builder {
         Self { rules, left, ..Self::default() }
     }
 
-    /// `observe` gets each event with its line, before that is handled.
+    /// `observe` gets each event with its place, before that is handled.
     fn read(
         &mut self,
         text: &str,
-        mut observe: impl FnMut(&mut Self, &Event<'_>, u64),
+        mut observe: impl FnMut(&mut Self, &Event<'_>, Span),
     ) -> Result<(), Diagnostic> {
         let mut options = Options::default();
         options.emit_comments = false;
@@ -158,7 +158,7 @@ impl Builder {
                 *text = unindented(text, *style, span.start.col()).into();
             }
             let line = span.start.line();
-            observe(self, &event, line as u64);
+            observe(self, &event, span);
             self.handle(event, line).map_err(|reason| reason.at_line(line as u64))?;
         }
         Ok(())

@@ -48,7 +48,18 @@ fn the_structure_of_yaml_gets_a_notice_only_where_it_changes_a_value() {
         ("1.10: b", &[(Name, 2)]),
         ("b: &b 1.10\n*b : c", &[(Name, 3)]),
         ("b: !!bool 1", &[(Tag, 2)]),
+        ("!!binary true: 1", &[(Name, 2)]),
         ("b: 'c\u{85}d'", &[(LineBreak, 2)]),
+        ("b: |\n  c", &[(OpenBlock, 3)]),
+        ("b: [é:, d]", &[(Indicator, 2)]),
+        ("b: [c, ?d]", &[(Indicator, 2)]),
+        ("b: ?c\nd: {e: , f:g}", &[]),
+        ("b: 'c \n  d'", &[(TrailingSpace, 2)]),
+        ("b: 'c\n  \n  d' \n", &[]),
+        ("b: |\n  c\n", &[]),
+        ("b: >-\n  c", &[]),
+        ("b: |\n  c\nd: c", &[]),
+        ("b: |\n  c\n# c", &[]),
     ] {
         check(Format::Yaml, &format!("a: &a {{p: 1}}\n{text}"), expected);
     }

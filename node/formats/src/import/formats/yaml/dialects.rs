@@ -1,6 +1,6 @@
 //! What other readers of YAML make of a document. Helm, Spring and PyYAML each follow YAML 1.1 in a way of their own.
 
-use granit_parser::{Event, ScalarStyle, Tag};
+use granit_parser::{Event, ScalarStyle, Span, Tag};
 
 use super::super::differences::{Difference, Found};
 use super::{Builder, Rules, plain};
@@ -12,11 +12,46 @@ pub(in super::super) fn differences(text: &str) -> Found {
     let breaks = text.lines().zip(1..).filter(|(line, _)| line.contains(OLD_BREAKS));
     let mut found: Found = breaks.map(|(_, line)| (Difference::LineBreak, line)).collect();
     let mut builder = Builder::new(text, Rules::Document, None);
-    let _error = builder.read(text, |builder, event, line| {
+    let open_line = text.rsplit('\n').next().filter(|line| !line.is_empty());
+    let open_line = open_line.map(|line| line.trim_start_matches(' '));
+    let mut open_block = None;
+    let _error = builder.read(text, |builder, event, span| {
+        let line = span.start.line() as u64;
         found.extend(of_event(builder, event).map(|difference| (difference, line)));
+        if let Event::Scalar(value, style, ..) = event {
+            found.extend(of_source(text, span, *style).map(|difference| (difference, line)));
+            open_block = open_line.filter(|it| is_block_ending(value, *style, it)).map(|_| line);
+        }
     });
+    found.extend(open_block.map(|line| (Difference::OpenBlock, line)));
     found.extend(builder.late_merges.into_iter().map(|line| (Difference::MergeOrder, line)));
     found
+}
+
+/// Whether a scalar is a block that ends with this line and a line break.
+fn is_block_ending(value: &str, style: ScalarStyle, line: &str) -> bool {
+    matches!(style, ScalarStyle::Literal | ScalarStyle::Folded)
+        && value.strip_suffix('\n').is_some_and(|value| value.ends_with(line))
+}
+
+/// For the way in which a scalar is written.
+fn of_source(text: &str, span: Span, style: ScalarStyle) -> Option<Difference> {
+    let range = span.byte_range()?;
+    let (before, after) = (text.get(..range.start)?, text.get(range.end..)?);
+    let scalar = text.get(range)?;
+    match style {
+        ScalarStyle::Plain => {
+            let has_mark = scalar.starts_with('?') && before.trim_end().ends_with(['[', '{', ',']);
+            let has_colon =
+                after.strip_prefix(':').is_some_and(|it| it.starts_with([',', ']', '}']));
+            (has_mark || has_colon).then_some(Difference::Indicator)
+        }
+        ScalarStyle::SingleQuoted | ScalarStyle::DoubleQuoted => {
+            let has_space = |line: &str| line.ends_with([' ', '\t']) && !line.trim().is_empty();
+            scalar.lines().any(has_space).then_some(Difference::TrailingSpace)
+        }
+        _ => None,
+    }
 }
 
 fn of_event(builder: &mut Builder, event: &Event<'_>) -> Option<Difference> {
@@ -28,7 +63,7 @@ fn of_event(builder: &mut Builder, event: &Event<'_>) -> Option<Difference> {
             let may_have_type = tag.as_ref().map_or(*style == ScalarStyle::Plain, |tag| {
                 tag.core_suffix() != Some("str") && text != "<<"
             });
-            let is_agreed = is_text_for_all(text) && tag.is_none() || is_canonical(text);
+            let is_agreed = tag.is_none() && (is_text_for_all(text) || is_canonical(text));
             (may_have_type && !is_agreed).then_some(Difference::Name)
         }
         Event::Alias(id) if is_name => {
