@@ -4,7 +4,8 @@
 //! facts in which the bad document differs from the good one, and one that returns is enough. Nobody knows which part of a
 //! change was the bad one, and lifting a hold costs less than repeating an outage.
 //!
-//! The elements of a list and the lines of a text have no position, since unrelated edits move them. They are counted instead.
+//! The elements of a list and the lines of a text have no position, since unrelated edits move them. They are counted instead,
+//! and the order of two values counts only if the bad document has reversed it.
 //!
 //! Marks have only salted hashes, also of the names of fields. They need no history, and reveal nothing that was erased.
 
@@ -33,6 +34,8 @@ pub enum Mark {
     More(Digest, u32),
     /// It has this fact less often.
     Fewer(Digest, u32),
+    /// It has these two values of a list in this order, and the good one in the other.
+    Before(Digest, Digest),
 }
 
 /// A salted hash. Stored marks depend on how it is made.
@@ -46,6 +49,8 @@ pub struct Facts(BTreeMap<Digest, Fact>);
 #[derive(Clone, Copy, Debug)]
 struct Fact {
     count: u32,
+    /// How many different facts precede it in the document.
+    rank: usize,
     role: Role,
 }
 
@@ -107,6 +112,9 @@ impl Facts {
         match mark {
             Mark::More(fact, good) => self.count(fact) > good,
             Mark::Fewer(fact, good) => self.count(fact) < good,
+            Mark::Before(first, second) => {
+                self.0.get(&first).zip(self.0.get(&second)).is_some_and(|(a, b)| a.rank < b.rank)
+            }
         }
     }
 
@@ -132,7 +140,23 @@ impl Facts {
         let lost = good.0.iter().filter(|(it, fact)| self.count(**it) < fact.count);
         let removed = lost.filter(|(_, fact)| is_removed(fact.role));
         marks.extend(removed.map(|(digest, fact)| Mark::Fewer(*digest, fact.count)));
+        marks.extend(self.inversions(good));
         marks
+    }
+
+    /// Neighbours in a list that the good document has in the other order. Only values that occur once can be followed.
+    fn inversions(&self, good: &Self) -> Vec<Mark> {
+        let shared = self.0.iter().filter_map(|(digest, fact)| {
+            let Role::Leaf { place, list: Some(_) } = fact.role else { return None };
+            let old = good.0.get(digest).filter(|old| old.count == 1 && fact.count == 1)?;
+            Some(((place, fact.rank), (*digest, place, old.rank)))
+        });
+        let ordered: Vec<_> = shared.collect::<BTreeMap<_, _>>().into_values().collect();
+        let pairs = ordered.iter().zip(ordered.iter().skip(1));
+        let reversed = pairs.filter(|((_, place, rank), (_, next_place, next_rank))| {
+            place == next_place && rank > next_rank
+        });
+        reversed.map(|((first, ..), (second, ..))| Mark::Before(*first, *second)).collect()
     }
 
     fn count(&self, fact: Digest) -> u32 {
@@ -140,7 +164,8 @@ impl Facts {
     }
 
     fn add(&mut self, fact: Digest, role: Role) -> Digest {
-        self.0.entry(fact).or_insert(Fact { count: 0, role }).count += 1;
+        let rank = self.0.len();
+        self.0.entry(fact).or_insert(Fact { count: 0, rank, role }).count += 1;
         fact
     }
 
@@ -155,7 +180,11 @@ impl Facts {
             Some(b'"') => {
                 serde_json::from_str::<String>(text).ok().map(|text| self.add_text(place, &text))
             }
-            _ => None,
+            // A formatter may write `0.50` as `0.5`. The digits count too, since `1` and `1.0` differ for some types.
+            _ => text.parse::<f64>().ok().map(|number| {
+                self.add_leaf(place, b'n', &number.to_be_bytes());
+                self.add_leaf(place, b'j', text.as_bytes())
+            }),
         };
         whole.unwrap_or_else(|| self.add_leaf(place, b'j', json::compact(text).as_bytes()))
     }
@@ -238,6 +267,8 @@ mod tests {
             &[r#"{"b": 2, "a": {"new": 1, "limit": 0}}"#],
             &[r#"{"a":{"limit":30},"b":0}"#, r#"{"b":1}"#, r#"{"limit":0}"#, ""],
         );
+        check(["1", "0.50"], &["0.5"], &["0.6"]);
+        check(["1", "1.0"], &[], &["2"]);
         check(["1", r#""\u0061""#], &[r#""a""#], &["2", r#""b""#]);
         check([r#"{"db":{"host":1}}"#, r#"{"db":"x"}"#], &[], &[r#"{"db":{"url":1}}"#]);
     }
@@ -262,7 +293,12 @@ mod tests {
     fn an_element_is_recognized_at_any_position() {
         check(["[1,2]", "[1,9]"], &["[0,1,9]"], &["[1,3]"]);
         check(["[1,2]", "[1]"], &["[0,1]"], &["[2,3]"]);
-        check(["[1,2]", "[2,1]"], &[], &["[1,2,3]"]);
+        check(["[1,2]", "[2,1]"], &["[0,2,1]", "[2,3,1]"], &["[1,2,3]", "[2]"]);
+        check(
+            [r#"[{"n":"a","t":1},{"n":"b","t":2}]"#, r#"[{"n":"b","t":2},{"n":"a","t":1}]"#],
+            &[r#"[{"n":"b","t":3},{"n":"a","t":1}]"#, r#"[{"n":"b","t":2},{"n":"a","t":3}]"#],
+            &[r#"[{"n":"a","t":3},{"n":"b","t":2}]"#],
+        );
         check(
             [r#"[{"n":"a","t":0},{"n":"b","t":5}]"#, r#"[{"n":"a","t":0},{"n":"b","t":0}]"#],
             &[r#"[{"n":"c","t":1},{"n":"a","t":0},{"n":"B","t":0}]"#],
@@ -272,6 +308,7 @@ mod tests {
 
     #[test]
     fn a_text_is_judged_by_line() {
+        check([r#""a\nb\n""#, r#""b\na\n""#], &[r#""c\nb\na\n""#], &[r#""c\na\nb\n""#]);
         check([r#""a=1\nb=2\n""#, r#""a=0\nb=2\n""#], &[r#""c=3\na=0\n""#], &[r#""a=5\nb=2\n""#]);
         let text = |bytes| Facts::of(Some(Document::Other(bytes)), 7);
         let marks = text(b"a: 0\nb: 1\n").marks(&text(b"a: 1\nb: 1\n"));
