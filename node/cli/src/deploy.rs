@@ -17,6 +17,7 @@ mod check;
 mod checkout;
 mod commits;
 mod delivery;
+mod directives;
 mod document;
 mod exit;
 mod git;

@@ -19,7 +19,7 @@ pub use self::formats::{
 #[doc(hidden)]
 pub use self::formats::{
     Item, Part, References, Selection, checkout_fault, differences, expand_references,
-    first_repeated_name, select, without_comments,
+    first_repeated_name, ignored_by_merge, referrers, select, without_comments,
 };
 pub use self::keys::{Keys, Rename};
 pub use self::record::{Effect, Expiry, Record, on_one_line};

@@ -5,9 +5,11 @@
 mod findings;
 
 use std::collections::{HashMap, HashSet};
+use std::path::Path;
 
 use kvs_formats::diagnostic::Diagnostic;
 use kvs_formats::import::members;
+use serde_json::value::RawValue;
 
 use self::findings::{Finding, Mistake, Setting};
 use super::layers::Values;
@@ -70,6 +72,23 @@ impl Assignment<'_> {
     fn field(&self) -> Option<&str> {
         let (name, rest) = self.text.strip_prefix('"')?.split_once([':', '='])?;
         (!rest.starts_with("//")).then(|| name.trim())
+    }
+
+    /// Removing a field and replacing a list are ordinary for Helm. Only the name of a file tells that it is for another program.
+    fn of_own_program(&self, old: &Self) -> Option<Mistake> {
+        let name = Path::new(&old.entry.file).file_name()?.to_str()?;
+        let length = |it: &Self| serde_json::from_str::<Vec<&RawValue>>(it.text).map(|it| it.len());
+        match name.split(['.', '-']).next()? {
+            "application" | "appsettings" | "default" if self.text == "null" => {
+                (old.text != "null").then_some(Mistake::Removal)
+            }
+            "appsettings" => {
+                let (own, earlier) = (length(self).ok()?, length(old).ok()?);
+                let has_maps = old.text.contains("\":") && old.text != self.text;
+                (own < earlier || has_maps).then_some(Mistake::List)
+            }
+            _ => None,
+        }
     }
 
     fn is_empty(&self) -> bool {
@@ -140,6 +159,11 @@ impl<'a> Tree<'a> {
             let [first, second] =
                 if mistake == Mistake::Document && new.is_map { [old, new] } else { [new, old] };
             self.report(mistake, [(node, first), (node, second)]);
+        }
+        if let Some(old) = self.nodes[node].last.filter(|old| self.merges && old.layer < new.layer)
+            && let Some(mistake) = new.of_own_program(&old).filter(|_| self.is_kept(node))
+        {
+            self.report(mistake, [(node, new), (node, old)]);
         }
         let old = self.nodes[node].last.replace(new);
         self.nodes[node].is_overridden |= old.is_some();
@@ -231,8 +255,9 @@ impl<'a> Tree<'a> {
     }
 }
 
-/// Continues FNV-1a with a separator and a name. To .NET, a colon is a separator too.
+/// Continues FNV-1a with a separator and a name. To .NET, a colon is a separator too, and to Dynaconf two underscores.
 fn hash(above: u64, name: &str) -> u64 {
+    let name = name.replace("__", ".");
     let kept = name.chars().filter(|c| !matches!(c, '-' | '_')).flat_map(char::to_lowercase);
     let step = |hash: u64, c| {
         (hash ^ u64::from(if c == ':' { '.' } else { c })).wrapping_mul(0x100_0000_01b3)

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use kvs_client::{JSON_CONTENT_TYPE, Value};
 use kvs_formats::diagnostic::{Diagnostic, Remedy};
-use kvs_formats::import::{Part, Selection, Syntax};
+use kvs_formats::import::{Part, References, Selection, Syntax};
 use kvs_schema::Schema;
 use kvs_system::text;
 use serde_json::value::RawValue;
@@ -15,7 +15,7 @@ use serde_json::value::RawValue;
 use super::layers::{self, Values};
 use super::manifest::{self, LayerEntry, Manifest, StageEntry};
 use super::target::{FileValue, Source, Stage, below};
-use super::{document, overrides, review, violations};
+use super::{directives, document, overrides, review, violations};
 use crate::fault::Fault;
 use crate::import::boundary::Boundary;
 use crate::import::folder::{
@@ -142,7 +142,7 @@ impl<'a> Reader<'a> {
     fn values(&mut self, from: &[LayerEntry], stage: &mut Stage) -> Result<Values, Fault> {
         let (mut entries, mut layers) = (Vec::new(), Vec::new());
         for entry in from {
-            for (part, files) in self.load(&stage.prefix, entry)? {
+            for (part, files) in self.load(&stage.prefix, entry, &layers)? {
                 layers.push(self.layer(stage, (layers.len(), entry, part.as_ref()), files)?);
                 entries.push(entry);
             }
@@ -150,9 +150,13 @@ impl<'a> Reader<'a> {
         let (refusals, notices) = overrides::find(&layers, self.manifest.merges);
         self.notes.extend(notices);
         review::refuse(refusals, "Correct the files.")?;
+        if self.manifest.references == References::Expanded {
+            self.notes.extend(directives::outdated_references(&layers));
+        }
         if !self.manifest.merges {
             return Ok(layers::replacing(layers, &mut self.notes));
         }
+        self.notes.extend(directives::ignored(&layers));
         self.note_unmerged(&entries, &layers);
         layers::merging(layers, self.options.split).map_err(Fault::new)
     }
@@ -178,6 +182,7 @@ impl<'a> Reader<'a> {
         &mut self,
         prefix: &str,
         entry: &LayerEntry,
+        earlier: &[Values],
     ) -> Result<Vec<(Option<Part>, Loaded)>, Fault> {
         let path = path_of(self.root, &entry.path);
         if path != self.root {
@@ -203,7 +208,10 @@ impl<'a> Reader<'a> {
                 let cause = Diagnostic::new("`select` needs a file, and this is a folder");
                 return Err(cause.in_file(path.to_string_lossy()).into());
             }
-            names => folder::select(request, context(None), names)?,
+            names => {
+                let earlier: Vec<_> = directives::for_spring(earlier).map(|(_, it)| it).collect();
+                folder::select(request, context(None), names, &earlier)?
+            }
         };
         let Some(Selection { parts, notices }) = selection else {
             return Ok(vec![(None, folder::load(request, context(None))?)]);

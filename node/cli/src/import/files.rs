@@ -30,6 +30,11 @@ const MAX_VALUE: usize = 64 << 20;
 /// The bytes at the start of a file in which an import looks for mistakes that no parser reports.
 const INSPECTED: usize = 1 << 20;
 
+/// The extensions of formats that other programs merge by field.
+const UNPARSED: [&str; 5] = ["json5", "jsonc", "hjson", "cson", "ini"];
+const NOT_MERGED: &str = "this format is not parsed, so the file is one text and is not merged with other layers; convert it \
+                          to JSON, YAML or TOML, or list it under `read.verbatim`";
+
 /// The kind of a file that is left out instead of being decrypted.
 pub(super) const SKIPPED_SECRET: &str = "secret";
 
@@ -154,6 +159,7 @@ pub(super) fn select(
     name: &str,
     reading: Reading,
     names: &[String],
+    earlier: &[String],
 ) -> Result<Option<Selection>, Diagnostic> {
     let folder = Folder { root: root.to_owned(), verbatim: verbatim_names(root)?, reading };
     let (format, _) = folder.parsing(name).ok_or("`select` needs a file that is parsed")?;
@@ -166,7 +172,7 @@ pub(super) fn select(
     let text = text::decode(&bytes)?;
     checkout_fault(&text).map_or(Ok(()), Err)?;
     let most = folder.reading.options.max_expansion.unwrap_or(MAX_VALUE);
-    import::select(format, &text, names, most).map(Some)
+    import::select(format, &text, names, earlier, most).map(Some)
 }
 
 /// Makes an invalid step of the error that ends a file.
@@ -249,7 +255,11 @@ impl Folder {
             return Ok(self.value(name, Content::untyped(self.bytes(file)?)));
         }
         let Some((format, stem)) = self.parsing(name) else {
-            return self.store(name, &self.bytes(file)?);
+            let extension = Path::new(name).extension().and_then(OsStr::to_str);
+            let is_unmerged =
+                self.reading.layer.is_merged && extension.is_some_and(|it| UNPARSED.contains(&it));
+            let notice = is_unmerged.then(|| Ok(Step::Note(NOT_MERGED.into())));
+            return Ok(Box::new(notice.into_iter().chain(self.store(name, &self.bytes(file)?)?)));
         };
         let Some(part) = self.reading.context.part.clone() else {
             return parse(&stem, format, TextReader::new(file)?, &self.reading);

@@ -86,11 +86,12 @@ pub(crate) fn select(
     request: Request<'_>,
     context: Context,
     names: &[String],
+    earlier: &[String],
 ) -> Result<Option<Selection>, Fault> {
     let (path, reading) = (request.path, request.reading(context)?);
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let in_file = |diagnostic: Diagnostic| diagnostic.in_file(path.to_string_lossy());
-    let selection = files::select(path.parent().unwrap_or(path), &name, reading, names);
+    let selection = files::select(path.parent().unwrap_or(path), &name, reading, names, earlier);
     Ok(selection.map_err(in_file)?.map(|Selection { parts, notices }| Selection {
         parts,
         notices: notices.into_iter().map(in_file).collect(),

@@ -32,11 +32,11 @@ pub use self::comments::without_comments;
 pub(super) use self::content::object;
 pub use self::content::{Content, members, quoted};
 pub use self::differences::differences;
-pub use self::parts::{Part, Selection, select};
+pub use self::parts::{Part, Selection, ignored_by_merge, select};
 pub use self::position::Position;
 pub use self::stored::{Syntax, checkout_fault, first_repeated_name};
 pub use self::table::Decimal;
-pub use self::variables::{References, expand_references};
+pub use self::variables::{References, expand_references, referrers};
 pub use self::yaml::{is_empty_yaml, old_boolean};
 use kvs_system::text::TextReader;
 

@@ -47,6 +47,13 @@ fn a_plausible_override_keeps_its_result_and_gets_a_notice() {
         ("a.yaml", [BASE, "db: false"], "line 1: db is a map in only one"),
         ("a.yaml", [BASE, "false"], "prod/a.yaml: a is a map in only one"),
         ("a.properties", ["h[0]=a\nh[1]=b", "h[0]=c"], "line 1: h[0] leaves h[1]"),
+        ("a.toml", ["db = {host = 1}", "db__host = 2"], "db__host does not override db.host"),
+        ("a.toml", ["h = [1]", "h = [2, 'dynaconf_merge']"], "line 1: this is an ordinary value"),
+        ("a.json5", ["{a: 1}", "{b: 1}"], "prod/a.json5: this format is not parsed"),
+        ("application.yml", [BASE, "name:"], "line 1: name has no value, which removes it"),
+        ("appsettings.json", [r#"{"h": [1, 2]}"#, r#"{"h": [3]}"#], "h replaces the whole list"),
+        ("a.yaml", [BASE, "spring.config.activate.on-profile: dev"], "is not evaluated"),
+        ("a.properties", ["a=1", "spring.config.import=optional:db.yml"], "is not followed"),
     ] {
         prints(&layers(MERGED, name, texts).offline().success(), [notice]);
     }
@@ -57,6 +64,8 @@ fn an_ordinary_override_gets_no_notice() {
     for (name, texts) in [
         ("a.yaml", [BASE, "db: {port: 2, user: 'b:c'}"]),
         ("a.yaml", [BASE, "db: null"]),
+        ("a.yaml", [BASE, "spring: {config: {import: 'optional:consul:'}}"]),
+        ("appsettings.json", [r#"{"h": [1]}"#, r#"{"h": [2, 3]}"#]),
         ("a.yaml", ["db: {}\ntls:", "db: a\ntls: {port: 1}"]),
         ("a.yaml", ["[1]", "[2]"]),
         ("a.yaml", ["a.b: 1\nA: 1\na: 1", "a.b: 2\nA: 2"]),
@@ -64,4 +73,28 @@ fn an_ordinary_override_gets_no_notice() {
     ] {
         layers(MERGED, name, texts).offline().success().stderr("");
     }
+}
+
+#[test]
+fn a_reference_to_a_variable_that_is_overridden_gets_a_notice() {
+    let plan = |prod| {
+        let texts = ["HOST=a\nURL=http://${HOST}", prod];
+        layers("read: {parse: true, expand: true}", "a.env", texts).offline().success()
+    };
+    prints(&plan("HOST=b"), ["base/a.env: line 2: URL has the HOST of this file"]);
+    plan("HOST=b\nURL=http://${HOST}").stderr("");
+}
+
+#[test]
+fn a_group_of_profiles_applies_to_later_files() {
+    let manifest = "stages: [{prefix: shop, from: [a.yml, {path: b.yml, as: a, select: prod}]}]\n";
+    let later = "port: 1\n---\nspring.config.activate.on-profile: db\nport: 2";
+    let files = [("a.yml", "spring.profiles.group.prod: [db]"), ("b.yml", later)];
+    assert_eq!(Shop::without_node(&[manifest, MERGED], files).values()["shop/a"]["port"], 2);
+}
+
+#[test]
+fn a_checkout_with_crlf_gives_the_same_text_of_several_lines() {
+    let shop = layers(MERGED, "a.toml", ["", "text = \"\"\"a\r\nb\"\"\"\r\n"]);
+    assert_eq!(shop.values()["shop/a"]["text"], "a\nb");
 }

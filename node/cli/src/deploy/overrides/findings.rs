@@ -16,10 +16,14 @@ pub(super) enum Mistake {
     Shape,
     /// One layer has a name with dots, and the other nested maps. Spring takes what comes last in the merged document.
     Dots { is_defeated: bool },
-    /// The names are the same only to Spring or .NET.
+    /// The names are the same only to Spring, .NET or Dynaconf.
     Spelling,
     /// Spring replaces a list as a whole, even if its items are written as `hosts[0]`.
     ListItem,
+    /// A null removes a field, where Spring, .NET and node-config keep it without a value.
+    Removal,
+    /// .NET merges lists by index.
+    List,
 }
 
 impl Mistake {
@@ -64,11 +68,18 @@ impl Finding<'_> {
                  maps alike in both layers"
             ),
             Mistake::Spelling => format!(
-                "{name} does not override {other_name} of {place}, as it does for Spring or .NET; spell both alike"
+                "{name} does not override {other_name} of {place}, as it does for Spring, .NET or Dynaconf; spell both alike"
             ),
             Mistake::ListItem => format!(
                 "{name} leaves {other_name} of {place} in place, whereas Spring replaces the whole list; write the same \
                  items in both layers, or a list in YAML"
+            ),
+            Mistake::Removal => format!(
+                "{name} has no value, which removes it from {place}, whereas Spring, .NET and node-config keep the field; \
+                 if it is meant to be empty, write \"\""
+            ),
+            Mistake::List => format!(
+                "{name} replaces the whole list of {place}, whereas .NET merges lists by index; write all items here"
             ),
         };
         Diagnostic::new(escaped(&cause).to_string()).in_file(&own.entry.file).at_line(own.line())

@@ -29,7 +29,12 @@ pub(super) enum Difference {
     Latin1,
     ShortList,
     Documents,
+    Dynaconf,
 }
+
+/// What Dynaconf acts on. The last ones begin a value.
+const DYNACONF: [&str; 6] =
+    ["dynaconf_merge", "dynaconf_include", "@merge ", "@format ", "@jinja ", "@get "];
 
 /// Each difference with its line.
 pub(super) type Found = Vec<(Difference, u64)>;
@@ -37,12 +42,16 @@ pub(super) type Found = Vec<(Difference, u64)>;
 /// One notice for each cause, with all of its lines. The text may be only the start of the file, and its errors are left to
 /// the parser.
 pub fn differences(format: Format, text: &str, references: References) -> Vec<Diagnostic> {
-    let found = match format {
+    let mut found = match format {
         Format::Yaml => yaml::differences(text),
         Format::Env => variables::env_differences(text, references),
         Format::Properties => variables::properties_differences(text),
         _ => Vec::new(),
     };
+    if matches!(format, Format::Yaml | Format::Toml | Format::Json) {
+        let directives = text.lines().zip(1..).filter(|(line, _)| is_for_dynaconf(line));
+        found.extend(directives.map(|(_, line)| (Difference::Dynaconf, line)));
+    }
     let mut lines: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
     for (difference, line) in found {
         lines.entry(difference).or_default().insert(line);
@@ -56,6 +65,11 @@ pub fn differences(format: Format, text: &str, references: References) -> Vec<Di
         Diagnostic::new(difference.cause()).at_lines(lines).with_remedy(remedy)
     };
     lines.into_iter().map(notice).collect()
+}
+
+fn is_for_dynaconf(line: &str) -> bool {
+    let mut pieces = line.split(['"', '\'']).map(str::trim_start);
+    pieces.any(|piece| DYNACONF.iter().any(|it| piece.starts_with(it)))
 }
 
 impl Difference {
@@ -117,6 +131,9 @@ impl Difference {
                 "a name that ends with [] is one key here, but a list for Spring; number the items"
             }
             Self::Documents => "this is a comment here, but begins another document for Spring",
+            Self::Dynaconf => {
+                "this is an ordinary value here, but an instruction for Dynaconf; write the value that it stands for"
+            }
         }
     }
 }

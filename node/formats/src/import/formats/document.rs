@@ -132,6 +132,8 @@ fn members(
 
 /// Numbers keep their digits, and dates are strings.
 pub(super) fn toml(text: &str) -> Result<Box<RawValue>, Diagnostic> {
+    // Otherwise a text of several lines would depend on where the file was checked out.
+    let text = &text.replace("\r\n", "\n");
     let table = DeTable::parse(text).map_err(|error| {
         let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
         let line = before.split('\n').count();

@@ -12,6 +12,7 @@ use kvs_client::Value;
 use kvs_system::text::{TextReader, escaped};
 use serde_json::value::RawValue;
 
+pub use self::profiles::ignored_by_merge;
 use super::content::{members, object, quoted};
 use super::{Format, Item, Syntax, document, variables, yaml};
 use crate::diagnostic::Diagnostic;
@@ -25,6 +26,7 @@ const NAMED: usize = 10;
 const MAX_PARTS: usize = 100;
 /// With this name anywhere in a file, its author has chosen what Dynaconf merges.
 const DYNACONF_MERGE: &str = "dynaconf_merge";
+const GLOBAL: &str = "global";
 
 #[derive(Debug)]
 pub struct Selection {
@@ -44,11 +46,13 @@ pub enum Part {
 /// A document of a file, and its first line.
 type Document = (usize, String);
 
-/// The parts that the names of sections or profiles select.
+/// The parts that the names of sections or profiles select. `earlier` has the JSON of the layers before this file, whose
+/// groups of profiles apply here too.
 pub fn select(
     format: Format,
     text: &str,
     names: &[String],
+    earlier: &[String],
     max_expansion: usize,
 ) -> Result<Selection, Diagnostic> {
     let documents = match Syntax::of_format(format) {
@@ -78,10 +82,17 @@ pub fn select(
             );
             Diagnostic::new(cause).at_line(position.map_or(0, |it| it.line as u64))
         });
-        return Ok(Selection { notices: notices.collect(), parts });
+        let global = [GLOBAL.to_owned()];
+        let omits_global = field(only, &global).is_some_and(|it| it.starts_with('{'))
+            && field(only, &["default".to_owned()]).is_some()
+            && !names.contains(&global[0]);
+        let omitted = omits_global.then(|| {
+            Diagnostic::new("the section global is not selected, but Dynaconf applies it last in every environment")
+        });
+        return Ok(Selection { notices: notices.chain(omitted).collect(), parts });
     }
     let ends = documents.iter().skip(1).map(|(start, _)| *start).chain([usize::MAX]);
-    let all = documents.iter().zip(ends).zip(profiles::active(&documents, names)?);
+    let all = documents.iter().zip(ends).zip(profiles::active(&documents, names, earlier)?);
     let active = all.filter(|(((_, json), _), is_active)| *is_active && json != "null");
     let parts: Vec<_> = active.map(|(((start, _), end), _)| Part::Document(*start..end)).collect();
     if parts.len() > MAX_PARTS {

@@ -11,7 +11,7 @@ use std::ops::Range;
 use kvs_system::text::TextReader;
 
 pub(super) use self::dialects::{env_differences, properties_differences};
-pub use self::references::{References, expand_references};
+pub use self::references::{References, expand_references, referrers};
 use super::super::records::MAX_LENGTH;
 use super::lines::{Lines, too_long};
 use super::{Content, Entry, Interrupted, Item, Items};

@@ -48,6 +48,8 @@ fn the_structure_of_yaml_gets_a_notice_only_where_it_changes_a_value() {
         ("1.10: b", &[(Name, 2)]),
         ("b: &b 1.10\n*b : c", &[(Name, 3)]),
         ("b: !!bool 1", &[(Tag, 2)]),
+        ("b: &b 1.\n*b : c", &[(Name, 3)]),
+        ("-1: b", &[(Name, 2)]),
         ("!!binary true: 1", &[(Name, 2)]),
         ("b: 'c\u{85}d'", &[(LineBreak, 2)]),
         ("b: |\n  c", &[(OpenBlock, 3)]),

@@ -12,6 +12,7 @@ use crate::diagnostic::Diagnostic;
 /// The names here are [`relaxed`]. The second one is that of Spring Boot before 2.4.
 const CONDITIONS: [&str; 2] = ["spring.config.activate.onprofile", "spring.profiles"];
 const PLATFORM: &str = "spring.config.activate.oncloudplatform";
+const IMPORT: &str = "spring.config.import";
 const INCLUDE: &str = "spring.profiles.include";
 const GROUPS: &str = "spring.profiles.group.";
 /// It needs no document of its own.
@@ -24,10 +25,15 @@ const MAX_DEPTH: usize = 32;
 type Setting = (String, String);
 
 /// For each document, whether it applies.
-pub(super) fn active(documents: &[Document], names: &[String]) -> Result<Vec<bool>, Diagnostic> {
+pub(super) fn active(
+    documents: &[Document],
+    names: &[String],
+    earlier: &[String],
+) -> Result<Vec<bool>, Diagnostic> {
+    let earlier: Vec<_> = earlier.iter().map(|json| settings(json, "", 0)).collect();
     let all: Vec<_> = documents.iter().map(|(_, json)| settings(json, "", 0)).collect();
     let mentions = |name: &str| {
-        all.iter().flatten().any(|(setting, value)| {
+        all.iter().chain(&earlier).flatten().any(|(setting, value)| {
             *setting == group(name) || is_condition(setting) && tokens(value).any(|it| it == name)
         })
     };
@@ -36,7 +42,8 @@ pub(super) fn active(documents: &[Document], names: &[String]) -> Result<Vec<boo
         let advice = "`select: default` takes those without a profile";
         return Err(format!("no document names the profile {unknown}; {advice}").into());
     }
-    let general = all.iter().filter(|settings| conditions(settings).next().is_none());
+    let general =
+        all.iter().chain(&earlier).filter(|settings| conditions(settings).next().is_none());
     let profiles = with_groups(names, &general.flatten().collect::<Vec<_>>());
     let applies = |((start, _), settings): (&Document, &Vec<Setting>)| {
         let invalid = |cause: &str| Diagnostic::new(cause).at_line(*start as u64 + 1);
@@ -56,6 +63,23 @@ pub(super) fn active(documents: &[Document], names: &[String]) -> Result<Vec<boo
 
 pub(super) fn has_condition(json: &str) -> bool {
     settings(json, "", 0).iter().any(|(name, _)| is_condition(name) || name == PLATFORM)
+}
+
+/// What Spring would act on in the JSON of a layer, but a merge takes for ordinary values.
+pub fn ignored_by_merge(json: &str) -> Vec<Diagnostic> {
+    let causes = settings(json, "", 0).into_iter().filter_map(|(name, value)| {
+        // Other locations, such as `consul:`, are no files.
+        let location = value.trim_start_matches("optional:");
+        let is_file = location.split_once(':').is_none_or(|(it, _)| ["file", "classpath"].contains(&it));
+        if is_condition(&name) {
+            Some("its condition on a profile is not evaluated, so its values apply; name the profile with `select`")
+        } else {
+            (name == IMPORT && is_file).then_some(
+                "spring.config.import is not followed; list the imported file as the next layer, with `as`",
+            )
+        }
+    });
+    causes.collect::<BTreeSet<_>>().into_iter().map(Diagnostic::new).collect()
 }
 
 pub(super) fn is_condition(name: &str) -> bool {
@@ -89,9 +113,7 @@ fn group(name: &str) -> String {
 /// The settings about profiles. `above` is empty, or ends with a dot.
 fn settings(json: &str, above: &str, depth: usize) -> Vec<Setting> {
     let is_near = |start: &str| start.starts_with(above) || above.starts_with(start);
-    if depth > MAX_DEPTH
-        || !["spring.config.activate.", "spring.profiles."].into_iter().any(is_near)
-    {
+    if depth > MAX_DEPTH || !["spring.config.", "spring.profiles."].into_iter().any(is_near) {
         return Vec::new();
     }
     if let Some(all) = members(json) {

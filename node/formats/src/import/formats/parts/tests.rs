@@ -8,7 +8,8 @@ use crate::import::{Keys, Options, writes};
 /// The entries of each selected part.
 fn selected(format: Format, text: &str, names: &str) -> Result<Vec<String>, String> {
     let names: Vec<_> = names.split(' ').map(str::to_owned).collect();
-    let parts = select(format, text, &names, 1 << 20).map_err(|error| error.to_string())?.parts;
+    let parts =
+        select(format, text, &names, &[], 1 << 20).map_err(|error| error.to_string())?.parts;
     let entries = parts.iter().flat_map(|part| {
         let text = TextReader::new(Cursor::new(part.text(text).into_owned())).unwrap();
         writes("a".to_owned(), format, text, &Options::default(), Keys::default()).filter_map(
@@ -38,7 +39,7 @@ fn sections_come_in_the_order_of_their_names() {
 #[test]
 fn a_map_that_dynaconf_would_replace_gets_a_notice() {
     let lines = |toml: &str| {
-        let found = select(Format::Toml, toml, &["a".into(), "b".into()], 1 << 20).unwrap();
+        let found = select(Format::Toml, toml, &["a".into(), "b".into()], &[], 1 << 20).unwrap();
         Vec::from_iter(found.notices.iter().map(|notice| notice.place.line))
     };
     let partial = "[a]\ndb = {host = 1, port = 1}\n[b]\ndb = {host = 2}\n";

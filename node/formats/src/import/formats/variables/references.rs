@@ -82,6 +82,21 @@ pub fn expand_references(text: &str, max_expansion: usize) -> Result<String, Dia
     Ok(result + &text[copied..])
 }
 
+/// The name of each variable that refers to another, with the name of that one.
+pub fn referrers(text: &str) -> Vec<(String, String)> {
+    let text = with_line_feeds(text);
+    let all = all_variables(&text).flat_map(|(_, _, variable)| {
+        let name = variable.name;
+        pieces(&variable).filter_map(move |piece| match piece {
+            Piece::Text(_) => None,
+            Piece::Bare(other) | Piece::Braced(other) => {
+                Some((name.to_owned(), other.split(":-").next()?.to_owned()))
+            }
+        })
+    });
+    all.collect()
+}
+
 struct Known<'a> {
     values: HashMap<&'a str, String>,
     /// The bytes that references may still add.

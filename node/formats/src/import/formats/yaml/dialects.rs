@@ -68,7 +68,7 @@ fn of_event(builder: &mut Builder, event: &Event<'_>) -> Option<Difference> {
         }
         Event::Alias(id) if is_name => {
             let json = builder.anchors.get(id)?;
-            (!json.starts_with('"') && !is_canonical(json)).then_some(Difference::Name)
+            (!json.starts_with('"')).then_some(Difference::Name)
         }
         _ => None,
     }
@@ -81,7 +81,7 @@ pub(in super::super) fn is_text_for_all(text: &str) -> bool {
 
 /// Whether a reader that converts a name to its type, and back to text, gets the same name.
 fn is_canonical(name: &str) -> bool {
-    matches!(name, "true" | "false") || name.parse::<i64>().is_ok_and(|it| it.to_string() == name)
+    matches!(name, "true" | "false") || name.parse::<u32>().is_ok_and(|it| it.to_string() == name)
 }
 
 fn of_tagged(text: &str, style: ScalarStyle, tag: &Tag) -> Option<Difference> {
