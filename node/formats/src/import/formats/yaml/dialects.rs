@@ -100,8 +100,9 @@ fn of_tagged(text: &str, style: ScalarStyle, tag: &Tag) -> Option<Difference> {
 /// For a scalar without quotation marks or a tag.
 fn of_value(text: &str) -> Option<Difference> {
     match text {
-        "yes" | "Yes" | "YES" | "no" | "No" | "NO" => Some(Difference::OldBoolean),
-        "on" | "On" | "ON" | "off" | "Off" | "OFF" => Some(Difference::OldBoolean),
+        "yes" | "Yes" | "YES" | "no" | "No" | "NO" | "on" | "On" | "ON" | "off" | "Off" | "OFF" => {
+            Some(Difference::OldBoolean)
+        }
         "y" | "Y" | "n" | "N" => Some(Difference::Letter),
         _ if !text.starts_with(|c: char| c.is_ascii_digit() || "+-.".contains(c)) => None,
         _ if !plain(text).starts_with('"') => {
