@@ -50,7 +50,7 @@ pub(crate) fn refusals(effective: &Effective) -> impl Iterator<Item = Problem> {
         ("queue_size", queue_size(settings)),
         ("limits.batch_size", fits_value(settings, settings.limits.batch_size)),
         ("limits.answer_size", fits_value(settings, settings.limits.answer_size)),
-        ("backup_schedule", malformed("schedule", &settings.backup_schedule, Schedule::from_str)),
+        ("backup_schedule", malformed("schedule", &settings.backup_schedule, Schedule::with_zone)),
         ("backup_target", malformed(place, &settings.backup_target, BackupTarget::from_str)),
         ("backup_recipients", recipient::refusal(&settings.backup_recipients)),
         ("backup_s3.endpoint", malformed(place, &s3.endpoint, check_endpoint)),

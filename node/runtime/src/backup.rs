@@ -376,5 +376,5 @@ impl fmt::Debug for Backups {
 
 /// An invalid schedule was refused with the configuration.
 fn schedule_of(settings: &Settings) -> Option<Schedule> {
-    settings.backup_schedule.as_deref()?.parse().ok()
+    Schedule::with_zone(settings.backup_schedule.as_deref()?).ok()
 }
