@@ -140,6 +140,12 @@ impl Timekeeper {
         self.witnesses.hub = Some(RunningClock::showing(time, uptime));
     }
 
+    /// Notes the date that the hub of this edge gives its own writes.
+    #[doc(hidden)]
+    pub fn note_hub_timestamp(&mut self, timestamp: UnixMillis, uptime: Duration) {
+        self.witnesses.hub_timestamps = Some(RunningClock::showing(timestamp, uptime));
+    }
+
     /// The time at the hub of this edge, if it has answered since the start.
     pub fn hub_time(&self, uptime: Duration) -> Option<UnixMillis> {
         self.witnesses.hub.map(|hub| hub.at(uptime))

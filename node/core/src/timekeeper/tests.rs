@@ -210,6 +210,30 @@ fn an_edge_takes_no_long_leap_until_its_hub_agrees() {
 }
 
 #[test]
+fn an_edge_believes_a_long_stop_as_soon_as_its_hub_shows_the_same_date() {
+    for (hub_error, expected) in [(0, 0), (-40 * DAY, -40 * DAY)] {
+        let mut machine = Machine::new(None);
+        machine.start.is_edge = true;
+        assert_eq!(machine.restart(40 * DAY, 0), (0, -40 * DAY));
+        machine.keeper.note_hub_time(machine.off_by(hub_error), machine.uptime);
+        assert_eq!(machine.write(), (0, expected));
+    }
+}
+
+#[test]
+fn a_running_edge_takes_a_leap_at_once_only_if_the_timestamps_of_its_hub_have() {
+    let mut machine = Machine::new(None);
+    machine.start.is_edge = true;
+    machine.restart(0, 0);
+    let (before, after) = (machine.true_time, machine.off_by(40 * DAY));
+    machine.keeper.note_hub_time(after, machine.uptime);
+    machine.keeper.note_hub_timestamp(before, machine.uptime);
+    assert_eq!(machine.set(40 * DAY), (40 * DAY, 0));
+    machine.keeper.note_hub_timestamp(after, machine.uptime);
+    assert_eq!(machine.write(), (40 * DAY, 40 * DAY));
+}
+
+#[test]
 fn a_clock_that_was_never_set_goes_on_from_the_last_timestamp() {
     let mut machine = Machine::new(None);
     machine.restart(HOUR, -NOON.0.cast_signed());

@@ -7,6 +7,7 @@
 //! | step | is taken |
 //! | --- | --- |
 //! | up to [`LEAP`] | as far as the clock of another member goes, or if none can be heard |
+//! | a leap of an edge | if the timestamps of its hub have that date, or for a leap at the start, the hub's clock |
 //! | a leap at the start, up to [`LONGEST_STOP`] | unless the members or the sites that can be reached contradict it |
 //! | any other leap | once it has also lasted for a while, and another site or the hub agrees, if there is one |
 //!
@@ -66,6 +67,8 @@ pub(super) struct Timestamps {
     /// The time without the steps forward that no timestamp has taken.
     steady: RunningClock,
     dated: UnixMillis,
+    /// The clock at the start.
+    started: RunningClock,
     stop: Option<Stop>,
     trial: Duration,
     /// The uptime of the last reading, if it showed the same leap.
@@ -84,6 +87,7 @@ impl Timestamps {
             last: (last, Duration::ZERO),
             steady: RunningClock::showing(reached, Duration::ZERO),
             dated,
+            started: explains,
             stop: is_plausible.then_some(Stop { explains, is_believed: None }),
             trial: saved.trial,
             tried_at: None,
@@ -146,6 +150,9 @@ impl Timestamps {
         // A store without a valid timestamp has nothing to compare with.
         if step <= LEAP || reached < EARLIEST {
             (self.trial, self.tried_at) = (Duration::ZERO, None);
+            return false;
+        }
+        if witnesses.hub_vouches_for(clock, self.started.distance(clock) <= LEAP) {
             return false;
         }
         if let Some(stop) = self.stop.as_mut().filter(|stop| stop.explains.distance(clock) <= LEAP)

@@ -54,6 +54,7 @@ struct Witness {
 pub(super) struct Witnesses {
     pub(super) tolerance: Duration,
     pub(super) hub: Option<RunningClock>,
+    pub(super) hub_timestamps: Option<RunningClock>,
     /// Sorted by their clocks.
     members: Vec<Witness>,
     has_other_members: bool,
@@ -68,6 +69,7 @@ impl Witnesses {
         Self {
             tolerance,
             hub: None,
+            hub_timestamps: None,
             members,
             has_other_members: true,
             has_other_sites: false,
@@ -111,6 +113,14 @@ impl Witnesses {
         let mut outside = remote.map(|member| member.clock).chain(self.hub);
         !(self.has_other_sites || self.is_edge)
             || outside.any(|other| other.distance(clock) <= LEAP)
+    }
+
+    /// Whether a leap needs no trial. Timestamps have passed one at the hub. Its clock alone only explains a stop, since
+    /// the clocks of two running machines jump together if they have the same source.
+    pub(super) fn hub_vouches_for(&self, clock: RunningClock, is_after_stop: bool) -> bool {
+        let mut evidence =
+            self.hub.filter(|_| is_after_stop).into_iter().chain(self.hub_timestamps);
+        evidence.any(|hub| hub.distance(clock) <= LEAP)
     }
 
     /// Whether those that can be heard have about the same date. Nothing if there are none.

@@ -84,6 +84,20 @@ async fn a_clock_that_is_ahead_ends_no_lease_at_the_other_store() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_edge_that_was_off_for_forty_days_takes_the_date_that_its_hub_shows_too() {
+    let hub = Hub::start("").await;
+    let (home, edge) = hub.shop("").await;
+    edge.stop().await;
+    let clock = TestClock::new(home);
+    hub.clock.pass(40 * DAY);
+    clock.set(40 * DAY);
+    let earliest = SystemClock.now().0 + (40 * DAY).cast_unsigned();
+    let edge = start_edge(&clock.home).await;
+    edge.put("state/a", "2").await;
+    assert!(edge.get("state/a").await.unwrap().timestamp >= earliest);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_hub_dates_contacts_from_before_and_after_its_clock_was_ahead() {
     let hub = Hub::start("").await;
     let began = SystemClock.now().0;

@@ -247,7 +247,12 @@ impl Host for MirrorHost {
         self.recheck.note(&response);
         if let Response::Report(hub) = &response {
             let clock = self.node.database.clock();
-            clock.with_keeper(|keeper, reading| keeper.note_hub_time(hub.time, reading.uptime));
+            clock.with_keeper(|keeper, reading| {
+                keeper.note_hub_time(hub.time, reading.uptime);
+                if let Some(timestamp) = hub.received {
+                    keeper.note_hub_timestamp(timestamp, reading.uptime);
+                }
+            });
             if let Some(assigned) = hub.assignment.as_ref().and_then(|new| new.route.as_ref()) {
                 route::receive(&self.node, self.hub.invitation(), assigned).await?;
             }
