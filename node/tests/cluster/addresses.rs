@@ -165,3 +165,38 @@ async fn members_that_start_before_their_network_replicate_once_it_is_up() {
     let [first, second] = network.without_addresses(booting).await;
     replicate_in_both_directions(&first, &second, "1").await;
 }
+
+/// Two members as `kvs cluster join` leaves them: the first has no seeds, and is the only one of the second.
+async fn grown(site: &Site) -> ([Home; 2], [Process; 2]) {
+    site.cluster_file("cluster.kvs");
+    let homes = [site.member(1, 0, ""), site.member(2, 1, "join_only: true\n")];
+    let nodes = homes.each_ref().map(Home::start);
+    all_connected(&nodes.each_ref()).await;
+    (homes, nodes)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn both_nodes_restart_at_new_addresses_in_turn_although_no_seed_is_right() {
+    let site = Site::new();
+    let (homes, [first, second]) = grown(&site).await;
+    first.stop().await;
+    let first = homes[0].at_address((site.ip(11), PORT).into()).start();
+    replicate_in_both_directions(&first, &second, "1").await;
+    second.kill();
+    let second = homes[1].at_address((site.ip(12), PORT).into()).start();
+    replicate_in_both_directions(&first, &second, "2").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_of_a_running_member_without_seeds_is_noticed() {
+    let site = Site::new();
+    let (homes, [first, second]) = grown(&site).await;
+    first.stop().await;
+    let copy = homes[0].copied("copy", (site.ip(11), PORT).into());
+    let first = homes[0].start();
+    all_connected(&[&first, &second]).await;
+    let copy = copy.start();
+    for node in [&copy, &first] {
+        node.wait_for_problem("twin").await;
+    }
+}

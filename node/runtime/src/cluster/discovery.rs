@@ -1,7 +1,8 @@
 //! Connects the failure detector with the engine: one knows which nodes can be reached, the other which are members.
 //!
 //! It also remembers where the other nodes were. Seeds alone would not do: a node that joined by an invitation has only
-//! the members of that time as seeds, and the first node has none.
+//! the members of that time as seeds, and the first node has none. A node that restarts at a new address looks for them too,
+//! since they cannot find it. If it is a copy of a running member, the failure detector then notices both.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,8 +13,7 @@ use kvs_core::failure_detector::{Event, Liveness, NodeInfo};
 use kvs_core::members::MemberRecords;
 use kvs_core::wire::{KEEPING_PROTOCOL, PRESENCE_PROTOCOL};
 use kvs_network::failure_detector::FailureDetector;
-use kvs_storage::local;
-use kvs_storage::local::cluster::PeerAddresses;
+use kvs_storage::local::cluster::{PeerAddresses, Surroundings};
 use tokio::sync::broadcast::error::RecvError;
 
 use super::waiting::silent_seeds;
@@ -29,7 +29,7 @@ pub(super) struct Discovery {
     failure_detector: FailureDetector,
     addresses: PeerAddresses,
     /// As on disk.
-    saved: PeerAddresses,
+    saved: Surroundings,
     /// As the engine last reported them.
     members: MemberRecords,
 }
@@ -39,16 +39,16 @@ impl Discovery {
         database: Arc<Database>,
         engine: EngineHandle,
         failure_detector: FailureDetector,
-        saved: PeerAddresses,
+        saved: Surroundings,
         members: MemberRecords,
     ) -> Self {
-        let own = Some(failure_detector.view().me.peer);
-        // A copy of the disk on another machine must not seek out the peers of the original.
-        let mut peers = if saved.own == own { saved.peers.clone() } else { [].into() };
+        let own = failure_detector.view().me.peer;
+        let mut addresses = saved.at_start(own, &database.settings().seed_nodes).addresses;
         // Release 0.2 has also saved the addresses of other sites.
         let own_site = members.site_of(database.identity().node);
-        peers.retain(|node, _| !are_apart(&database, &engine, own_site, members.site_of(*node)));
-        let addresses = PeerAddresses { own, peers };
+        addresses
+            .peers
+            .retain(|node, _| !are_apart(&database, &engine, own_site, members.site_of(*node)));
         Self { database, engine, failure_detector, addresses, saved, members }
     }
 
@@ -74,7 +74,12 @@ impl Discovery {
                         self.engine.input(Input::Unreachable(node.node)).await;
                         self.report_members().await;
                     }
-                    Ok(Event::Changed(_) | Event::TcpOnly(_) | Event::DuplicateFound(_)) => {}
+                    Ok(Event::Changed(node)) => {
+                        // This node may be the next to move, and then needs the new address.
+                        self.addresses.peers.entry(node.node).and_modify(|at| *at = node.peer);
+                        self.save_addresses().await;
+                    }
+                    Ok(Event::TcpOnly(_) | Event::DuplicateFound(_)) => {}
                     Err(RecvError::Lagged(_)) => self.report_view().await,
                     Err(RecvError::Closed) => return,
                 },
@@ -170,12 +175,13 @@ impl Discovery {
 
     /// If that fails, the next event tries again.
     async fn save_addresses(&mut self) {
-        if self.addresses == self.saved {
+        let seeds = &self.database.settings().seed_nodes;
+        if self.addresses == self.saved.addresses && *seeds == self.saved.seeds {
             return;
         }
         let store = self.database.shared_store();
-        let addresses = self.addresses.clone();
-        let save = move || local::cluster::save_addresses(&*store, &addresses).map(|()| addresses);
+        let present = Surroundings { addresses: self.addresses.clone(), seeds: seeds.clone() };
+        let save = move || present.save(&*store).map(|()| present);
         if let Ok(Ok(saved)) = kvs_system::task::spawn_blocking(save).await {
             self.saved = saved;
         }

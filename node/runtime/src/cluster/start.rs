@@ -182,7 +182,7 @@ fn start_with(
     let checking =
         audit_heads::run(database.clone(), connections.clone(), failure_detector.clone());
     database.lifecycle().spawn_until_stop(checking);
-    let addresses = local::cluster::addresses(database.store())?;
+    let addresses = local::cluster::Surroundings::read(database.store())?;
     let discovery = Discovery::new(
         database.clone(),
         engine.clone(),

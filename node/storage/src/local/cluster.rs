@@ -24,6 +24,41 @@ pub struct PeerAddresses {
     pub peers: BTreeMap<NodeId, SocketAddr>,
 }
 
+/// [`PeerAddresses`], with the setting `seed_nodes` of the run that has saved them. Releases before 0.5 saved no seeds.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Surroundings {
+    #[serde(flatten)]
+    pub addresses: PeerAddresses,
+    #[serde(default)]
+    pub seeds: Vec<String>,
+}
+
+impl Surroundings {
+    pub fn read(store: &dyn Read) -> Result<Self, StoreError> {
+        Ok(read_json(store, local::ADDRESSES)?.unwrap_or_default())
+    }
+
+    pub fn save(&self, store: &dyn Store) -> Result<(), StoreError> {
+        let mut batch = Batch::default();
+        put_json(&mut batch, local::ADDRESSES, self)?;
+        store.write(&batch, Flush::Later)
+    }
+
+    /// Those of a node that starts at `own`. It keeps its peers, unless it has both another address and other seeds, as
+    /// copies of all disks have that are to form a cluster of their own.
+    ///
+    /// A Service of Kubernetes lists all peers, and has the same name for a copy in another Kubernetes cluster.
+    #[must_use]
+    pub fn at_start(&self, own: SocketAddr, seeds: &[String]) -> Self {
+        let is_service = |seed: &String| seed.split(['.', ':']).skip(2).any(|label| label == "svc");
+        let keeps_peers =
+            self.addresses.own == Some(own) || self.seeds == seeds && !seeds.iter().any(is_service);
+        let peers = if keeps_peers { self.addresses.peers.clone() } else { BTreeMap::new() };
+        Self { addresses: PeerAddresses { own: Some(own), peers }, seeds: seeds.to_vec() }
+    }
+}
+
 /// Whether the settings are those of a node with other members, or of one that `kvs cluster invite` has prepared for them.
 pub fn expects_members(settings: &Settings) -> bool {
     settings.clustering_enabled
@@ -49,13 +84,11 @@ pub fn has_started_over(store: &dyn Read) -> Result<bool, StoreError> {
 }
 
 pub fn addresses(store: &dyn Read) -> Result<PeerAddresses, StoreError> {
-    Ok(read_json(store, local::ADDRESSES)?.unwrap_or_default())
+    Ok(Surroundings::read(store)?.addresses)
 }
 
 pub fn save_addresses(store: &dyn Store, addresses: &PeerAddresses) -> Result<(), StoreError> {
-    let mut batch = Batch::default();
-    put_json(&mut batch, local::ADDRESSES, addresses)?;
-    store.write(&batch, Flush::Later)
+    Surroundings { addresses: addresses.clone(), seeds: Vec::new() }.save(store)
 }
 
 /// Deletes what would outlast a reset, but is wrong in a cluster with another file.
@@ -185,6 +218,27 @@ fn rows_of_peers<T: DeserializeOwned>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::store::MemoryStore;
+
+    #[test]
+    fn a_node_forgets_its_peers_only_at_a_new_address_with_other_seeds_or_a_service() {
+        let [old, new, peer] = [1, 2, 3].map(|host| SocketAddr::from(([10, 0, 0, host], 9080)));
+        let peers = BTreeMap::from([(NodeId::new(Uuid::new_v4()), peer)]);
+        let list = |seeds: &str| seeds.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
+        for (before, own, seeds, is_kept) in [
+            ("", new, "", true),
+            ("db1:8080", new, "db1:8080", true),
+            ("db1:8080", old, "db2:8080", true),
+            ("db1:8080", new, "copy1:8080", false),
+            ("db-peers.shop.svc:8080", new, "db-peers.shop.svc:8080", false),
+        ] {
+            let store = MemoryStore::default();
+            let addresses = PeerAddresses { own: Some(old), peers: peers.clone() };
+            Surroundings { addresses, seeds: list(before) }.save(&store).unwrap();
+            let started = Surroundings::read(&store).unwrap().at_start(own, &list(seeds));
+            assert_eq!(started.addresses.peers == peers, is_kept, "{before} {own} {seeds}");
+        }
+    }
 
     #[test]
     fn rows_keep_the_names_of_the_first_release() {

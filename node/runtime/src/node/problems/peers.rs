@@ -20,7 +20,8 @@ pub(super) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
         Problem::new(
             Code::CutOff,
             format!("this node is cut off: {}", cluster.why_cut_off(settings)),
-            "check its network, and whether the other members run; its data may be out of date meanwhile",
+            "check its network, and whether the other members run; if they have new addresses too, add one to \
+             `seed_nodes` and restart this node; its data may be out of date meanwhile",
         )
     });
     let max_age = Duration::from(settings.sync_interval) * ROUND_INTERVALS + MAX_SYNC_DELAY;
