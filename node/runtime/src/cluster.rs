@@ -2,13 +2,15 @@
 //! [`start`] sets it up; `peer_api.rs` handles the requests of peers.
 
 mod address;
-mod audit_heads;
+#[doc(hidden)]
+pub mod audit_heads;
 mod cluster_file;
 mod discovery;
 mod error;
 mod links;
 mod own_file;
 pub mod peer_api;
+mod probe;
 pub mod replication;
 mod search;
 mod secrets;
@@ -39,6 +41,8 @@ pub use error::{ClusterError, ReloadError};
 pub use own_file::{
     UnusableFile, check as check_own_file, load as load_own_file, path as own_file_path,
 };
+#[doc(hidden)]
+pub use probe::Probe;
 pub use site_leave::LeaveSiteError;
 pub use site_rejoin::{RejoinSiteError, refusal_of_site};
 pub use start::{Plan, plan, start};

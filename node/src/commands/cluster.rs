@@ -5,6 +5,7 @@ mod join;
 mod kept;
 mod merge;
 mod new_site;
+pub(super) mod originals;
 pub(super) mod own_node;
 mod plain_file;
 mod rejoin;
@@ -16,7 +17,7 @@ use kvs_cli::cluster::{Leave, Mode, Upgrade, file, remove, status, sync};
 use kvs_cli::{CommandResult, Failure, block_on};
 use kvs_system::config::Environment;
 
-const RESTART_TIMEOUT: Duration = Duration::from_mins(2);
+pub(super) const RESTART_TIMEOUT: Duration = Duration::from_mins(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Create a cluster, and administer its nodes.

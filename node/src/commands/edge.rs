@@ -2,6 +2,7 @@
 
 mod change;
 mod enrolment;
+mod first_copy;
 mod image;
 mod invite;
 mod join;

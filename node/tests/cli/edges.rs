@@ -19,7 +19,8 @@ fn a_store_joins_without_losing_keys_of_its_own_and_leaves_with_all() {
     let shop = start(&machine, "shop", "auth_enabled: false\n");
     machine.put(&shop, "catalog/own", "2");
     let joined = machine.kvs(["edge", "join", "shop.edge", "shop"]).assert().code(1);
-    assert!(stderr(&joined).contains("move or delete them"), "{}", stderr(&joined));
+    one_line(&joined, ["move or delete them", "nothing was changed"]);
+    one_line(&machine.kvs(["edge", "status", "--local", "shop"]).assert().code(1), ["no edge"]);
 
     machine.run(["mv", "catalog/own", "state/own", "--local", "shop"]);
     machine.run(["edge", "join", "shop.edge", "shop"]);

@@ -260,6 +260,26 @@ fn the_only_running_node_joins_and_a_new_one_only_if_none_runs() {
 }
 
 #[test]
+fn a_node_keeps_serving_if_the_cluster_does_not_accept_its_invitation() {
+    let machine = Machine::new();
+    start(&machine, "node1", "site: fra\n");
+    let ip = machine.ip("node1");
+    let of_site = machine.run(["cluster", "invite", "node1", "--address", &ip, "--site", "iad"]);
+    let of_node = invite(&machine, "node1");
+    machine.run(["stop", "node1"]);
+    std::fs::remove_dir_all(machine.path("data-node1")).unwrap();
+    start(&machine, "node1", "site: fra\n");
+
+    let url = start(&machine, "node2", NO_AUTH);
+    machine.put(&url, "own", "1");
+    for invitation in [of_node, of_site] {
+        let refused = join(&machine, &invitation, "node2").arg("--yes").assert().code(1);
+        one_line(&refused, ["cluster file", "nothing was changed"]);
+        assert_eq!(machine.get(&url, "own"), "1");
+    }
+}
+
+#[test]
 fn a_node_refuses_its_own_invitation() {
     let machine = Machine::new();
     start(&machine, "node1", "");

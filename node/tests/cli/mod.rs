@@ -14,7 +14,7 @@ mod deploy;
 mod edge_memory;
 mod edges;
 mod first_steps;
-mod growth;
+pub(crate) mod growth;
 mod hidden_keys;
 mod images;
 mod import;

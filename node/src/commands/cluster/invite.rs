@@ -18,6 +18,7 @@ use kvs_system::config::{Environment, cluster_file};
 use serde_json::json;
 
 use super::new_site::NewSite;
+use super::originals::Originals;
 use super::own_node::{Changes, OwnNode};
 
 /// Print an invitation with which other machines join the running node of this one.
@@ -78,14 +79,17 @@ impl Invite {
         } else {
             None
         };
+        let originals = Originals::of(&[&node.config])?;
         node.set(&changes)?;
         if let Some(file) = first_file {
-            node.save(&file, &path)?;
+            node.save(&file, &path).map_err(|failure| originals.restore(&failure))?;
         }
         // An earlier call may have changed the files, and ended before the restart.
-        if is_standalone || !changes.is_empty() || !serves_at(&client, address, site.as_ref()).await
-        {
-            restart(&client, address, site.as_ref()).await?;
+        let is_due = is_standalone
+            || !changes.is_empty()
+            || !serves_at(&client, address, site.as_ref()).await;
+        if is_due && let Err(failure) = restart(&client, address, site.as_ref()).await {
+            return Err(originals.restore_and_restart(&failure, &client).await);
         }
         if !node.settings.join_only {
             node.set(&vec![("join_only", json!(true))])?;

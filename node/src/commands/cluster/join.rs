@@ -1,9 +1,8 @@
 //! `kvs cluster join`.
 
 use std::io::{self, Read as _};
-use std::net::{IpAddr, TcpStream, ToSocketAddrs as _, UdpSocket};
+use std::net::{IpAddr, ToSocketAddrs as _, UdpSocket};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use clap::Args;
 use kvs_cli::cluster::joining::{check_not_apart, print_joined, until_joined};
@@ -14,7 +13,7 @@ use kvs_client::full::ClusterStatus;
 use kvs_client::{Client, ClusterFile};
 use kvs_config::{POD_FILE, Seed, Settings};
 use kvs_runtime::backup::start_over::INVITATION;
-use kvs_runtime::cluster::{StoreSummary, peer_port};
+use kvs_runtime::cluster::{Probe, StoreSummary, peer_port};
 use kvs_storage::store::{RocksOptions, RocksStore};
 use kvs_system::config::{Environment, existing};
 use kvs_system::data_dir::DataLock;
@@ -22,10 +21,10 @@ use reqwest::Method;
 use serde_json::json;
 use uuid::Uuid;
 
+use super::originals::Originals;
 use super::own_node::{Changes, OwnNode, check_changeable};
 use super::plain_file;
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const READ_ATTEMPTS: usize = 10;
 
 /// Add the node of this machine to a cluster.
@@ -92,14 +91,31 @@ impl Join {
             // Seeds that are given as an option may include this node, and machines that have not joined yet.
             let (seeds, links) = addresses.split_at(invitation.seed_nodes.len());
             let is_by_link = seeds.is_empty() || has(&flags, "seed_nodes") && !links.is_empty();
-            check_reachable(if is_by_link { links } else { seeds })?;
+            let probe = Probe::new(&node.settings, &invitation.file, is_by_link)?;
+            check_reachable(&probe, if is_by_link { links } else { seeds }).await?;
         }
         let store = find_store(&node.settings, client.as_ref()).await?;
-        accept(&node, store, &invitation, &addresses, self.yes)?;
-        match client {
-            Some(client) => {
-                restart_and_join(&client, &node.settings, invitation.file.cluster()).await
+        let changes = changes(&node, store, &invitation, &addresses, self.yes)?;
+        let saved = node.settings.data_dir.join(INVITATION);
+        let originals = Originals::of(&[&node.config, &saved])?;
+        let before = match &client {
+            Some(client) => client.full().cluster().await.ok(),
+            None => None,
+        };
+        let beginning = async {
+            node.set(&changes)?;
+            if !node.settings.data_dir.exists() {
+                drop(DataLock::take(&node.settings.data_dir)?);
             }
+            node.save(&invitation.file, &saved)?;
+            if let Some(client) = &client {
+                client.restart().await?;
+            }
+            Ok::<(), Failure>(())
+        };
+        beginning.await.map_err(|failure| originals.restore(&failure))?;
+        match client {
+            Some(client) => join(&client, before, &saved, invitation.file.cluster()).await,
             None => output::line(format_args!(
                 "the node of {} joins cluster {} when it starts",
                 node.config.display(),
@@ -147,34 +163,29 @@ fn read(path: &Path) -> Result<Invitation, Failure> {
     })
 }
 
-/// A running node must not stop serving for a cluster that it cannot reach.
-fn check_reachable(seeds: &[Seed]) -> CommandResult {
+/// A running node must not stop serving for a cluster that it cannot reach, or that refuses its invitation.
+async fn check_reachable(probe: &Probe, seeds: &[Seed]) -> CommandResult {
     let mut reason = String::new();
     for seed in seeds {
-        let addresses = (seed.host(), seed.port()).to_socket_addrs();
-        let seed = format!("{}, port {}", seed.host(), seed.port());
-        let addresses = addresses.inspect_err(|error| reason = format!("{seed}: {error}"));
-        for address in addresses.into_iter().flatten() {
-            match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
-                Ok(_) => return Ok(()),
-                Err(error) => reason = format!("{seed}: {error}"),
-            }
+        match probe.try_seed(seed).await {
+            Ok(()) => return Ok(()),
+            Err(error) => reason = format!("{}, port {}: {error}", seed.host(), seed.port()),
         }
     }
     Err(Failure::new(format!(
-        "cannot reach the node of this invitation at {reason}; check that it runs, and the firewall; if this \
-         machine reaches it at another address, run `kvs cluster invite --address IP` there; nothing was changed"
+        "cannot reach the node of this invitation at {reason}; if this machine reaches it at another address, run \
+         `kvs cluster invite --address IP` there; nothing was changed"
     )))
 }
 
-/// Prepares the configuration and the data directory for the next start. All checks and questions come first.
-fn accept(
+/// The settings for the next start, after all checks and questions.
+fn changes(
     node: &OwnNode,
     store: Option<StoreSummary>,
     invitation: &Invitation,
     seeds: &[Seed],
     yes: bool,
-) -> CommandResult {
+) -> Result<Changes, Failure> {
     let (settings, cluster) = (&node.settings, invitation.file.cluster());
     if let Some(path) = &settings.cluster_file
         && !ClusterFile::load(path).is_ok_and(|file| file.cluster() == cluster)
@@ -203,11 +214,7 @@ fn accept(
     if !settings.clustering_enabled {
         changes.push(("clustering_enabled", json!(true)));
     }
-    node.set(&changes)?;
-    if !settings.data_dir.exists() {
-        drop(DataLock::take(&settings.data_dir)?);
-    }
-    node.save(&invitation.file, &settings.data_dir.join(INVITATION))
+    Ok(changes)
 }
 
 /// Whether a seed is the address of the node with these settings. Only an address of this machine can be bound.
@@ -280,13 +287,16 @@ async fn find_store(
     (1..READ_ATTEMPTS).fold(read(), |found, _| found.or_else(|_| read())).map(Some)
 }
 
-async fn restart_and_join(client: &Client, settings: &Settings, cluster: Uuid) -> CommandResult {
-    let before = client.full().cluster().await.ok();
+/// Waits for a node that restarts, and had the status `before`. It removes the saved `invitation` once it has used it.
+async fn join(
+    client: &Client,
+    before: Option<ClusterStatus>,
+    invitation: &Path,
+    cluster: Uuid,
+) -> CommandResult {
     let has_left = before.as_ref().is_some_and(ClusterStatus::has_left);
     let is_same_node =
         |status: &ClusterStatus| before.as_ref().is_some_and(|before| before.node == status.node);
-    client.restart().await?;
-    let invitation = settings.data_dir.join(INVITATION);
     let has_restarted = |status: &ClusterStatus| {
         !invitation.exists() && status.cluster == cluster && !(has_left && is_same_node(status))
     };

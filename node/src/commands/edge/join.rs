@@ -2,46 +2,49 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use clap::Args;
+use futures_util::TryStreamExt as _;
 use futures_util::future::OptionFuture;
 use kvs_cli::cluster::joining::until_accounts_are_loaded;
 use kvs_cli::config::edit;
 use kvs_cli::remote::Remote;
 use kvs_cli::{CommandResult, Failure, format, output, terminal};
-use kvs_client::{Client, Convergence};
+use kvs_client::{Client, ClientError, Convergence, ListOptions, PageOptions};
 use kvs_config::Settings;
 use kvs_core::Format;
 use kvs_edge::invitation::Invitation;
 use kvs_edge::message::{Follow, Request, Response};
 use kvs_edge::mirror::Fault;
-use kvs_edge::status::{CopyState, Direction, Edge, EdgeStatus};
+use kvs_edge::overlap;
+use kvs_edge::status::{Direction, Edge, EdgeStatus};
 use kvs_runtime::database::edges::OwnMirror;
 use kvs_runtime::node::edge::{
     HubConnection, device_name, load_invitation, read_invitation, with_named_files,
 };
 use kvs_system::config::Environment;
 use kvs_system::data_dir::DataLock;
-use kvs_system::time::{Clock as _, SystemClock, monotonic};
+use kvs_system::text::escaped;
+use kvs_system::time::{Clock as _, SystemClock};
 use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::change::Change;
+use super::first_copy::{self, Outcome};
 use super::{image, status};
+use crate::commands::cluster::originals::Originals;
 use crate::commands::cluster::own_node::{Changes, OwnNode};
 use crate::commands::cluster::until_restarted;
 
 /// In the data directory.
 const FILE: &str = "edge.json";
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// How long `join` waits while the status stays the same.
-const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Make the store of this machine an edge.
 ///
 /// This saves an invitation or an enrolment file, and sets `edge_file` and small caches. A running node restarts, and the
 /// command waits for the first copy. Keys outside the mirrored prefixes stay local. Run this on each node of the edge.
+///
+/// If the node does not reach its hub, it gets its former settings back.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Example:
@@ -92,7 +95,8 @@ impl Join {
                 .map_err(|reason| Failure::new(format!("{reason}; nothing was changed")))?;
         }
         let verdict = image::check(&node.settings, &invitation, client.as_ref()).await?;
-        self.configure(&node, &invitation)?;
+        let originals = Originals::of(&[&node.config, &saved])?;
+        self.configure(&node, &invitation).map_err(|failure| originals.restore(&failure))?;
         let Some(client) = client else {
             let (config, name) = (node.config.display(), format::key(&invitation.name));
             return output::line(if invitation.is_unnamed() {
@@ -103,10 +107,14 @@ impl Join {
                 format!("the node of {config} is the edge {name} once it starts")
             });
         };
-        client.restart().await?;
+        let was_edge = is_edge(&client).await;
+        client.restart().await.map_err(|error| originals.restore(&error.into()))?;
         let began = SystemClock.now().0;
-        image::until_renewed(verdict, &node.settings).await?;
-        until_copied(&client, &invitation, began).await
+        let outcome = match image::until_renewed(verdict, &node.settings).await {
+            Ok(()) => first_copy::wait(&client, &invitation, began).await,
+            Err(failure) => Outcome::Unused(Some(failure.to_string())),
+        };
+        conclude(outcome, &client, &originals, was_edge).await
     }
 
     /// A stopped node may be that of an image, so it takes its name only when it starts.
@@ -176,7 +184,35 @@ async fn check_stores(invitation: &Invitation, own: &Client, is_known: bool) -> 
     }
     check_hub(&with_named_files(invitation.clone())?, is_known)
         .await
-        .map_err(|fault| fault.to_string())
+        .map_err(|fault| fault.to_string())?;
+    // Only an edge's own mirror can tell its copies from the keys of clients.
+    if is_edge(own).await { Ok(()) } else { check_vacant(invitation, own, &edges).await }
+}
+
+async fn is_edge(own: &Client) -> bool {
+    status::of(own).await.err().is_none_or(|error| error.status() != Some(404))
+}
+
+/// Checks that a store can pull the prefixes. `edges` are its own.
+async fn check_vacant(invitation: &Invitation, own: &Client, edges: &[Edge]) -> Result<(), String> {
+    for prefix in &invitation.grant.pull {
+        let pushes = |edge: &&Edge| edge.push.iter().any(|pushed| overlap(pushed, prefix));
+        let reason = if let Some(edge) = edges.iter().find(pushes) {
+            format!("the edge {} of this store pushes keys there", edge.name)
+        } else if has_keys(own, prefix).await.map_err(|error| error.to_string())? {
+            "that would delete the keys that this store has there; move or delete them".to_owned()
+        } else {
+            continue;
+        };
+        return Err(format!("{} cannot be pulled, since {reason}", format::key(prefix)));
+    }
+    Ok(())
+}
+
+async fn has_keys(own: &Client, prefix: &str) -> Result<bool, ClientError> {
+    let page = PageOptions { limit: Some(1), after: None };
+    let mut below = own.ls_recursive(prefix, ListOptions { page, metadata: false });
+    Ok(own.head(prefix).await?.is_some() || below.try_next().await?.is_some())
 }
 
 async fn check_hub(invitation: &Invitation, is_known: bool) -> Result<(), Fault> {
@@ -200,36 +236,65 @@ async fn check_hub(invitation: &Invitation, is_known: bool) -> Result<(), Fault>
     }
 }
 
-async fn until_copied(client: &Client, invitation: &Invitation, began: u64) -> CommandResult {
-    let (mut last, mut changed) = (None, monotonic());
-    while changed.elapsed() < PATIENCE {
-        tokio::time::sleep(POLL_INTERVAL).await;
-        let Ok(status) = status::of(client).await else { continue };
-        let is_mirrored = status.name == invitation.name && status.invitation == invitation.stamp();
-        let is_settled =
-            status.prefixes.iter().all(|at| at.state == CopyState::Copied || at.error.is_some());
-        let has_cause = status.is_change_held
-            || !status.refused.is_empty()
-            || status.prefixes.iter().any(|at| at.error.is_some());
-        // At first, the node shows the errors from before its restart.
-        let has_failed = has_cause && status.last_contact > Some(began);
-        if is_mirrored && is_settled && (status.error.is_none() || has_failed) {
+/// Reports the outcome of a join, and takes back one that has had no effect.
+async fn conclude(
+    outcome: Outcome,
+    client: &Client,
+    originals: &Originals,
+    was_edge: bool,
+) -> CommandResult {
+    let error = match outcome {
+        Outcome::Copied(status) => {
             until_accounts_are_loaded(client).await?;
+            if let Some(error) = &status.error {
+                output::notice(format_args!("the edge has joined, but {}", escaped(error)));
+            }
             return status::print(&status);
         }
-        if last
-            .as_ref()
-            .is_none_or(|last: &EdgeStatus| last.last_contact != status.last_contact && !is_settled)
-        {
-            changed = monotonic();
+        Outcome::Incomplete(status) => {
+            until_accounts_are_loaded(client).await?;
+            status::print(&status)?;
+            return Err(Failure::new(format!(
+                "{}; the node stays an edge, and goes on trying until you run `kvs edge leave`",
+                escaped(status.error.as_deref().unwrap_or("the first copy is not complete"))
+            )));
         }
-        last = Some(status);
+        Outcome::Unused(error) => error,
+    };
+    let has_others = client.members().await.is_ok_and(|known| known.members.len() > 1);
+    if error.is_none() && was_edge && has_others {
+        // The node that runs the mirror decides, so one node has to be the first.
+        return Err(Failure::new(
+            "this node has the invitation, but the edge does not use it yet; run this on each of its nodes, and check \
+             that no variable or option overrides `edge_file`",
+        ));
     }
-    last.as_ref().map(status::print).transpose()?;
-    Err(Failure::new(
-        "the edge does not use this invitation yet; run this on each of its nodes, and check that no variable \
-         or option overrides `edge_file`",
-    ))
+    let failure = Failure::new(match error {
+        Some(error) => format!("the node has not reached its hub: {}", escaped(&error)),
+        None => "the node does not use the invitation; see its log, and check that no variable or option \
+                 overrides `edge_file`"
+            .to_owned(),
+    });
+    let failure = originals.restore_and_restart(&failure, client).await;
+    if !was_edge {
+        leave_after_restart(client).await.map_err(|_elapsed| {
+            Failure::new(format!("{failure}, and then needs `kvs edge leave`"))
+        })?;
+    }
+    until_accounts_are_loaded(client).await?;
+    Err(failure)
+}
+
+async fn leave(client: &Client) -> Result<EdgeStatus, ClientError> {
+    client.call_route(Method::DELETE, "api/edge", &()).await
+}
+
+/// Makes a node leave that restarts without an invitation.
+async fn leave_after_restart(client: &Client) -> CommandResult {
+    until_restarted(async || {
+        leave(client).await.err().is_none_or(|error| error.status() == Some(404))
+    })
+    .await
 }
 
 /// Stop mirroring, and keep all keys.
@@ -257,19 +322,18 @@ impl Leave {
             output::notice(warning);
         }
         terminal::confirm(self.yes, "This store stops mirroring. Continue?")?;
-        let leave = async || client.call_route::<EdgeStatus>(Method::DELETE, "api/edge", &()).await;
-        if let Err(refusal) = leave().await {
+        if let Err(refusal) = leave(&client).await {
             let (Some(409), Some(config)) =
                 (refusal.status(), self.remote.local_config(&environment)?)
             else {
                 return Err(refusal.into());
             };
+            let originals = Originals::of(&[&config])?;
             edit::set(&config, &[("edge_file", Value::Null)])?;
-            client.restart().await?;
-            until_restarted(async || {
-                leave().await.err().is_none_or(|error| error.status() == Some(404))
-            })
-            .await?;
+            client.restart().await.map_err(|error| originals.restore(&error.into()))?;
+            if let Err(failure) = leave_after_restart(&client).await {
+                return Err(originals.restore_and_restart(&failure, &client).await);
+            }
             until_accounts_are_loaded(&client).await?;
         }
         output::line(

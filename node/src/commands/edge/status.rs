@@ -25,7 +25,8 @@ pub(super) struct Status {
 impl Status {
     pub(super) async fn run(self, environment: &Environment) -> CommandResult {
         let status = of(&self.remote.node_client(environment)?).await?;
-        if self.remote.json { output::json(&status).and(check(&status)) } else { print(&status) }
+        if self.remote.json { output::json(&status) } else { print(&status) }?;
+        check(&status)
     }
 }
 
@@ -43,7 +44,7 @@ pub(super) async fn after_contact(own: &Client) -> Option<EdgeStatus> {
     of(own).await.ok().filter(|status| status.last_contact.is_some())
 }
 
-/// Fails with the error of the status.
+/// Prints all but the error.
 pub(super) fn print(status: &EdgeStatus) -> CommandResult {
     output::line(format_args!(
         "edge            {}\nhub             {}\nlast contact    {}\npending writes  {}\n",
@@ -76,8 +77,7 @@ pub(super) fn print(status: &EdgeStatus) -> CommandResult {
             escaped(&refused.reason)
         ))?;
     }
-    status.events.iter().map(event).try_for_each(output::line)?;
-    check(status)
+    status.events.iter().map(event).try_for_each(output::line)
 }
 
 fn check(status: &EdgeStatus) -> CommandResult {

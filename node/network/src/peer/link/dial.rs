@@ -36,6 +36,15 @@ impl LinkEndpoint {
         Err(error.unwrap_or_else(|| LinkError::Unresolved("it has no address".to_owned())))
     }
 
+    /// Checks that a node of another site of this cluster answers, and opens no link.
+    #[doc(hidden)]
+    pub async fn probe(&self, address: SocketAddr) -> Result<(), LinkError> {
+        let stream = self.client.connect_tcp(address).await?;
+        let after = self.client.limits.connect;
+        let greeted = timeout(after, self.receive_greeting(stream, address)).await;
+        greeted.map_err(|_elapsed| LinkError::Silent(after))?.map(drop)
+    }
+
     async fn dial_address(
         &self,
         address: SocketAddr,
@@ -54,6 +63,20 @@ impl LinkEndpoint {
         address: SocketAddr,
         presence: &Presence,
     ) -> Result<(Authenticated, Greeting), LinkError> {
+        let (mut peer, greeting) = self.receive_greeting(stream, address).await?;
+        if let Some(reason) = greeting.refusal {
+            return Err(LinkError::Refused { site: greeting.site, reason });
+        }
+        let own = Greeting { site: self.site.clone(), refusal: None, presence: presence.clone() };
+        own.send(&mut peer.stream).await.map_err(|error| handshake_error(address, &error))?;
+        Ok((peer, greeting))
+    }
+
+    async fn receive_greeting(
+        &self,
+        stream: tokio::net::TcpStream,
+        address: SocketAddr,
+    ) -> Result<(Authenticated, Greeting), LinkError> {
         let failed = |error: std::io::Error| handshake_error(address, &error);
         let mut config = ClientConfig::clone(&self.credentials.client_config());
         config.alpn_protocols = vec![PROTOCOL.to_vec()];
@@ -66,11 +89,6 @@ impl LinkEndpoint {
         if greeting.site == self.site {
             return Err(LinkError::OwnSite(greeting.site));
         }
-        if let Some(reason) = greeting.refusal {
-            return Err(LinkError::Refused { site: greeting.site, reason });
-        }
-        let own = Greeting { site: self.site.clone(), refusal: None, presence: presence.clone() };
-        own.send(&mut peer.stream).await.map_err(failed)?;
         Ok((peer, greeting))
     }
 

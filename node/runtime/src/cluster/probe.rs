@@ -1,0 +1,73 @@
+//! Finds out whether a cluster accepts a cluster file, before a node gives up its store to join.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use kvs_client::ClusterFile;
+use kvs_config::{Seed, Settings};
+use kvs_core::{NodeId, SiteName};
+use kvs_network::failure_detector::resolve;
+use kvs_network::peer::link::LinkEndpoint;
+use kvs_network::peer::{Credentials, PeerClient, PeerError, PeerLimits, PeerName, Trust};
+use kvs_system::time::SystemClock;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use uuid::Uuid;
+
+use super::ClusterError;
+
+/// It only authenticates, so the cluster learns nothing of the node.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Probe {
+    /// `None` with `peer_tls`, whose certificate is only for the node itself. An open port then has to do.
+    credentials: Option<Arc<Credentials>>,
+    /// That of the node, if the addresses are link ports.
+    site: Option<SiteName>,
+}
+
+impl Probe {
+    pub fn new(
+        settings: &Settings,
+        file: &ClusterFile,
+        is_by_link: bool,
+    ) -> Result<Self, ClusterError> {
+        let name = PeerName::Node(NodeId::new(Uuid::new_v4()));
+        let new = || Credentials::new(name, &Trust::of_secrets(file), Arc::new(SystemClock));
+        let credentials = settings.peer_tls.cert_file.is_none().then(new).transpose()?;
+        let site = settings.site.clone().filter(|_| is_by_link);
+        Ok(Self { credentials: credentials.map(Arc::new), site })
+    }
+
+    /// Succeeds if a member answers at any address of the seed. The error says what to check.
+    pub async fn try_seed(&self, seed: &Seed) -> Result<(), String> {
+        let mut result = Err("it has no address".to_owned());
+        for address in resolve(seed).await? {
+            result = Box::pin(self.try_address(address)).await;
+            if result.is_ok() {
+                break;
+            }
+        }
+        result
+    }
+
+    async fn try_address(&self, address: SocketAddr) -> Result<(), String> {
+        let limits = PeerLimits::default();
+        let Some(credentials) = self.credentials.clone() else {
+            let connected = timeout(limits.connect, TcpStream::connect(address)).await;
+            let connected = connected.unwrap_or_else(|elapsed| Err(elapsed.into()));
+            return connected
+                .map(drop)
+                .map_err(|source| PeerError::Unreachable { address, source }.explain());
+        };
+        let (tasks, shutdown) = (TaskTracker::new(), CancellationToken::new());
+        let client = PeerClient::new(credentials.clone(), Arc::default(), limits, tasks, shutdown);
+        let Some(site) = self.site.clone() else {
+            return client.connect(address, None).await.map(drop).map_err(|error| error.explain());
+        };
+        let endpoint = LinkEndpoint { site, credentials, client };
+        endpoint.probe(address).await.map_err(|error| error.to_string())
+    }
+}
