@@ -14,7 +14,7 @@ use kvs_client::full::{ClusterStatus, HealthMode};
 use kvs_system::config::Environment;
 
 use crate::remote::Remote;
-use crate::{CommandResult, Failure, output, terminal};
+use crate::{CommandResult, Failure, output, stranded, terminal};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -101,6 +101,7 @@ impl Leave {
         let before = client.full().cluster().await?;
         let ClusterStatus { name, cluster, .. } = &before;
         let question = format!("{name} will leave cluster {cluster} permanently. Continue?");
+        stranded::warn(&client, |member| member.id == before.node).await;
         terminal::confirm(self.yes || before.departure.is_some(), &question)?;
         let mut status = client.full().leave().await?;
         let mut last_progress = String::new();

@@ -17,6 +17,7 @@ mod past;
 mod problems;
 pub mod remote;
 pub mod session;
+mod stranded;
 pub mod terminal;
 
 pub mod background;

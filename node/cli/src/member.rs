@@ -8,7 +8,7 @@ use kvs_system::config::Environment;
 use crate::id_prefix::IdPrefix;
 use crate::remote::Remote;
 use crate::site::UNKNOWN_NODES;
-use crate::{CommandResult, Failure, format, output, terminal};
+use crate::{CommandResult, Failure, format, output, stranded, terminal};
 
 /// List the members of a cluster.
 #[derive(Debug, Args)]
@@ -80,6 +80,11 @@ impl Forget {
             "Writes that only {} has will be lost to the cluster, {UNKNOWN_NODES}. Continue?",
             nodes.join(" or ")
         );
+        let is_lost = |member: &Member| {
+            member.state != Liveness::Alive.name()
+                && (nodes.contains(&member.name) || nodes.contains(&member.id.to_string()))
+        };
+        stranded::warn(&client, is_lost).await;
         terminal::confirm(self.yes, &question)?;
         let mut status = None;
         for node in &nodes {

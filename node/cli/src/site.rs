@@ -8,7 +8,7 @@ use kvs_system::config::Environment;
 use kvs_types::SiteName;
 
 use crate::remote::Remote;
-use crate::{CommandResult, Failure, output, terminal};
+use crate::{CommandResult, Failure, output, stranded, terminal};
 
 /// No node can check this, since the only record of such a node is on the other side of the partition.
 pub(crate) const UNKNOWN_NODES: &str =
@@ -105,6 +105,7 @@ impl Leave {
         let question = format!(
             "All nodes of the site {site} will leave cluster {cluster} permanently. Continue?"
         );
+        stranded::warn(&client, |_| true).await;
         terminal::confirm(self.yes, &question)?;
         let mut departure = client.leave_site().await?;
         let mut reported = String::new();
@@ -145,6 +146,7 @@ impl Forget {
         let question = format!(
             "Writes that only the site {site} has will be lost to the cluster, {UNKNOWN_NODES}. Continue?"
         );
+        stranded::warn(&client, |_| false).await;
         terminal::confirm(self.yes, &question)?;
         let status = client.forget_site(site).await?;
         if self.remote.json {

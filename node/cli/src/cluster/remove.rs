@@ -19,7 +19,8 @@ use crate::{CommandResult, member, site};
 /// they are merged. This is refused for a node or site that is reachable. If several members of this site have the name,
 /// as after a machine has lost its data and joined again, all unreachable ones are removed.
 ///
-/// Either way, the purging of tombstones no longer waits for it.
+/// Either way, the purging of tombstones no longer waits for it. Before it asks, the command names the edges that know no
+/// other member.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:

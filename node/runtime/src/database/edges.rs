@@ -89,6 +89,10 @@ impl Edges {
         self.assignments.subscribe()
     }
 
+    pub(crate) fn note_new_assignments(&self) {
+        self.assignments.send_replace(());
+    }
+
     /// Waits until this store is no edge that may have half of a deployment.
     pub async fn until_whole(&self) {
         let mut is_partial = self.is_partial.subscribe();
@@ -132,7 +136,7 @@ impl Edges {
         self.is_partial.send_if_modified(|was| std::mem::replace(was, is_partial) != is_partial);
         drop(known);
         if is_assignment {
-            self.assignments.send_replace(());
+            self.note_new_assignments();
         }
     }
 }

@@ -7,6 +7,7 @@ mod guards;
 mod hidden;
 mod host;
 mod invitation;
+pub(super) mod members;
 mod recovery;
 mod roll_call;
 mod route;
@@ -21,6 +22,8 @@ pub use self::connection::HubConnection;
 pub(super) use self::connection::renewed_token;
 pub use self::guards::{NotCopied, OwnedElsewhere};
 pub use self::invitation::{device_name, load_invitation, read_invitation, with_named_files};
+#[doc(hidden)]
+pub use self::members::MemberAddresses;
 pub use self::route::check_route;
 pub use self::status::ListedEdge;
 use crate::node::Node;

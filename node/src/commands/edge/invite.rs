@@ -36,7 +36,7 @@ pub(super) struct Invite {
     #[arg(long, value_name = "PREFIX")]
     push: Vec<String>,
 
-    /// Address at which the edge reaches the hub; can be repeated [default: its present ones, --server, or the addresses of the members]
+    /// Address at which the edge reaches the hub; can be repeated [default: its present ones, --server, or the addresses of the members, which it then follows]
     #[arg(long, value_name = "URL", value_delimiter = ',')]
     hub: Vec<String>,
 
@@ -139,8 +139,8 @@ async fn warn_of_missing_members(client: &Client, known: &[Member]) {
         let is_local_member = peer.standing.as_deref() == Some("joined") && !peer.remote;
         if is_local_member && known.iter().all(|member| member.id != peer.id) {
             output::notice(format_args!(
-                "the invitation lacks the address of the member {}, which is down, so the edge cannot fail over to it; \
-                 invite again once it is back, or give all addresses with --hub",
+                "the invitation lacks the address of the member {}, which is down, so the edge cannot fail over to it \
+                 before it is back; to avoid that, give all addresses with --hub",
                 status.called(peer.id)
             ));
         }

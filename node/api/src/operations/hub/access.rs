@@ -6,7 +6,7 @@ use kvs_client::full::ANY_EDGE;
 use kvs_core::access::{AccessDecision, Action};
 use kvs_core::session::Session;
 use kvs_core::{Head, Key, Right, Timestamp, UserId, Version};
-use kvs_edge::message::Entry;
+use kvs_edge::message::{Entry, Profile};
 use kvs_edge::receipt::Receipt;
 use kvs_edge::roll_call::{self, Call};
 use kvs_edge::{is_within, overlap, stamp};
@@ -58,7 +58,26 @@ impl<'a> InvitedCaller<'a> {
         let has_authority = known(self.context, |known| {
             Some(known.authorities.contains_key(route.authority.as_ref()?))
         });
-        stamp(&(grant, revision, has_authority, self.visibility()))
+        let of_terms = stamp(&(grant, revision, has_authority, self.visibility()));
+        self.followed_members(None).map_or(of_terms, |(hub, _)| stamp(&(of_terms, hub)))
+    }
+
+    /// If the edge follows the members of this hub: the addresses that it is to have, and what it has reported. Any machine
+    /// of a shared invitation stands for those that are not named, or have no profile here.
+    pub(super) fn followed_members(
+        &self,
+        machine: Option<&String>,
+    ) -> Option<(Vec<String>, Profile)> {
+        if !self.terms.route.hub.is_empty() {
+            return None;
+        }
+        let profile = known(self.context, |known| {
+            let own = known.reports.get(&self.user)?.get(&machine.cloned());
+            let own = own.and_then(|last| last.report.profile.as_ref());
+            own.or_else(|| known.profiles(self.user).next()).cloned()
+        })?;
+        let members = self.context.node.member_addresses();
+        Some((members.for_edge(&self.terms, &profile.hub)?, profile))
     }
 
     /// Changes with all of the caller that modes depend on.

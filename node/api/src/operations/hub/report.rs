@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use kvs_edge::fleet::Route;
 use kvs_edge::invitation::Grant;
 use kvs_edge::message::{Assignment, Contact, Known, Profile, Report, Welcome};
 use kvs_edge::mirror::Fault;
@@ -48,7 +49,7 @@ pub(crate) async fn accept(edge: &InvitedCaller<'_>, mut report: Report) -> Resu
         welcome.receipt = Some(edge.receipt()).filter(|last| last.number() != receipt);
         welcome.lacks_confirmation = delivery::is_unconfirmed(edge, machine.as_ref());
         if stamp != edge.stamp() {
-            welcome.assignment = Some(assignment(edge).await?);
+            welcome.assignment = Some(assignment(edge, machine.as_ref(), stamp == 0).await?);
         }
     }
     Ok(welcome)
@@ -132,7 +133,11 @@ fn consequences(edge: &InvitedCaller<'_>, report: &Report) -> Vec<EdgeRecord> {
     drained.into_iter().chain(secret).collect()
 }
 
-async fn assignment(edge: &InvitedCaller<'_>) -> Result<Assignment, Error> {
+async fn assignment(
+    edge: &InvitedCaller<'_>,
+    machine: Option<&String>,
+    is_first: bool,
+) -> Result<Assignment, Error> {
     let (context, terms, stamp) = (edge.context, &edge.terms, edge.stamp());
     // No node that lags behind may take it back.
     if let Some(version) = context.database().version(&EdgeRecord::id_of_terms(edge.user)?).await? {
@@ -143,8 +148,26 @@ async fn assignment(edge: &InvitedCaller<'_>) -> Result<Assignment, Error> {
         visibility: edge.visibility(),
         grant: terms.grant.clone(),
         filled: terms::filled(context, &terms.grant).await?,
-        route: known(context, |known| known.route(terms))
-            .map(|route| (route, terms.route.revision)),
+        route: route(edge, machine, is_first),
+    })
+}
+
+/// With its revision. `is_first` is whether the edge has had no assignment since its invitation.
+fn route(
+    edge: &InvitedCaller<'_>,
+    machine: Option<&String>,
+    is_first: bool,
+) -> Option<(Route, u64)> {
+    let (terms, now) = (&edge.terms, edge.context.database().times().timestamp.0);
+    let stored = known(edge.context, |known| known.route(terms))?;
+    Some(match edge.followed_members(machine) {
+        // Addresses that the edge has already replace those of an earlier assignment, which it may still be trying.
+        Some((hub, profile)) if !is_first || hub != profile.hub => {
+            // It grows with the time, but stays below that of an update which has yet to reach this node.
+            let revision = terms.revision.midpoint(now).max(terms.revision);
+            (Route { hub, ..stored }, revision.max(profile.revision.saturating_add(1)))
+        }
+        _ => (stored, terms.route.revision),
     })
 }
 

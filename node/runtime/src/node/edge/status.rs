@@ -10,6 +10,7 @@ use kvs_edge::mirror::State;
 use kvs_edge::status::{Direction, Edge, EdgeStatus, SILENT_AFTER};
 use kvs_storage::caller::Caller;
 
+use super::members::MemberAddresses;
 use super::runner::STARTING;
 use crate::database::ReadError;
 use crate::database::edges::Received;
@@ -74,8 +75,8 @@ impl Node {
 
     /// Sorted by name and machine.
     pub fn edges(&self) -> Vec<Edge> {
-        let mut edges = Vec::new();
-        self.visit_edges(|edge| edges.push(describe(&edge)));
+        let (mut edges, members) = (Vec::new(), self.member_addresses());
+        self.visit_edges(|edge| edges.push(describe(&edge, &members)));
         edges
     }
 
@@ -139,7 +140,7 @@ pub(super) fn prefixes(status: &EdgeStatus, direction: Direction) -> Vec<Prefix>
         .collect()
 }
 
-fn describe(edge: &ListedEdge<'_>) -> Edge {
+fn describe(edge: &ListedEdge<'_>, members: &MemberAddresses) -> Edge {
     let ListedEdge { user, terms, last, displaced, now } = *edge;
     let second_store = edge.clone_error().map(str::to_owned).or(displaced.map(|machine| {
         format!(
@@ -149,8 +150,12 @@ fn describe(edge: &ListedEdge<'_>) -> Edge {
     }));
     let grant = &terms.grant;
     let profile = last.and_then(|last| last.report.profile.as_ref());
-    let is_outdated =
-        profile.map_or(terms.revision > terms.invited, |profile| !terms.are_followed_by(profile));
+    let lacks_member = |hub: &[String]| {
+        members.for_edge(terms, hub).is_some_and(|wanted| wanted.iter().any(|at| !hub.contains(at)))
+    };
+    let is_outdated = profile.map_or(terms.revision > terms.invited, |profile| {
+        !terms.are_followed_by(profile) || lacks_member(&profile.hub)
+    });
     // No other release omits it.
     let version = last.filter(|last| last.report.known.is_none()).map(|_| "0.2".to_owned());
     let state = match last {

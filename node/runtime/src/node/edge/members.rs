@@ -1,0 +1,138 @@
+//! Keeps the addresses of an edge current, if they are those of the hub's members.
+//!
+//! The hub assigns them like any other route, which edges follow since release 0.3. It stores none of them, so that no
+//! node of the hub overwrites what an administrator has decided at another.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::database::edges::terms::Terms;
+use crate::node::Node;
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// They must fit into the profile of an edge.
+const MAX_ADDRESSES: usize = 32;
+
+/// Where clients reach the members of this site.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MemberAddresses {
+    /// Those of the members that can be reached and have data, sorted.
+    reachable: Vec<SocketAddr>,
+    has_others: bool,
+}
+
+impl MemberAddresses {
+    /// The addresses for an edge that has the `present` ones. `None` unless it follows the members: a name, an address that
+    /// belongs to none of them, and all that an administrator has chosen stay as they are.
+    pub fn for_edge(&self, terms: &Terms, present: &[String]) -> Option<Vec<String>> {
+        if !terms.route.hub.is_empty() {
+            return None;
+        }
+        let parsed: Vec<_> = present.iter().map(|url| parse(url)).collect::<Option<_>>()?;
+        let (scheme, _) = parsed.iter().find(|(_, at)| self.reachable.contains(at))?;
+        let url = |member: &SocketAddr| match parsed.iter().position(|(_, at)| at == member) {
+            Some(known) => present[known].clone(),
+            None => format!("{scheme}://{member}"),
+        };
+        let mut wanted: Vec<String> = self.reachable.iter().map(url).collect();
+        if self.has_others {
+            // Any of them may be that of a member that is down.
+            let others = present.iter().filter(|url| !wanted.contains(url));
+            wanted.extend(others.cloned().collect::<Vec<_>>());
+        }
+        wanted.truncate(MAX_ADDRESSES);
+        // Another order would start a new mirror.
+        let is_same =
+            wanted.len() == present.len() && wanted.iter().all(|url| present.contains(url));
+        Some(if is_same { present.to_vec() } else { wanted })
+    }
+}
+
+fn parse(url: &str) -> Option<(&str, SocketAddr)> {
+    let (scheme, address) = url.split_once("://")?;
+    Some((scheme, address.trim_end_matches('/').parse().ok()?))
+}
+
+impl Node {
+    /// None for a standalone node.
+    #[doc(hidden)]
+    pub fn member_addresses(&self) -> MemberAddresses {
+        let Some(cluster) = self.cluster() else { return MemberAddresses::default() };
+        let (view, coverage) =
+            (cluster.failure_detector.view(), cluster.engine.latest().coverage.clone());
+        let others = view.reachable().map(|known| &known.info);
+        let others = others.filter(|info| coverage.site_members.contains(&info.node));
+        let mut reachable: Vec<SocketAddr> = others.map(|info| info.client).collect();
+        let has_others = reachable.len() < coverage.site_members.len();
+        // As in the list of members, from which an invitation has its addresses.
+        let (mut own, bound) = (view.me.client, self.database.settings().bind_address);
+        if !bound.is_unspecified() {
+            own.set_ip(bound);
+        }
+        reachable.push(own);
+        reachable.sort_unstable();
+        reachable.dedup();
+        MemberAddresses { reachable, has_others }
+    }
+}
+
+/// Wakes the edges that wait for changes whenever the addresses change.
+pub(in crate::node) async fn announce(node: Arc<Node>) {
+    let (mut ticks, mut last) = (kvs_system::time::ticks(CHECK_INTERVAL), None);
+    loop {
+        ticks.tick().await;
+        let edges = node.database.edges();
+        let is_hub = edges.read().is_some_and(|known| !known.terms.is_empty());
+        let present = is_hub.then(|| node.member_addresses());
+        if present != last {
+            edges.note_new_assignments();
+            last = present;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each digit stands for an address, and other words are names.
+    fn urls(words: &str) -> Vec<String> {
+        let url = |word: &str| match word.parse::<u8>() {
+            Ok(host) => format!("https://10.0.0.{host}:8080"),
+            Err(_name) => format!("https://{word}:8080"),
+        };
+        words.split_whitespace().map(url).collect()
+    }
+
+    fn members(words: &str, has_others: bool) -> MemberAddresses {
+        let reachable = urls(words).iter().map(|url| parse(url).unwrap().1).collect();
+        MemberAddresses { reachable, has_others }
+    }
+
+    #[test]
+    fn only_the_addresses_of_members_follow_and_none_is_dropped_while_a_member_is_down() {
+        for (present, reachable, has_others, wanted) in [
+            ("1", "1 2", false, Some("1 2")),
+            ("1 2", "2 3", false, Some("2 3")),
+            ("1 2", "2 3", true, Some("2 3 1")),
+            ("2 1", "1 2", false, Some("2 1")),
+            ("2 1", "1", true, Some("2 1")),
+            ("9", "1 2", false, None),
+            ("balancer", "1 2", false, None),
+            ("1 balancer", "1 2", false, None),
+            ("", "1", false, None),
+        ] {
+            let found = members(reachable, has_others).for_edge(&Terms::default(), &urls(present));
+            assert_eq!(found, wanted.map(urls), "{present} with {reachable}");
+        }
+    }
+
+    #[test]
+    fn addresses_that_an_administrator_has_chosen_stay() {
+        let mut terms = Terms::default();
+        terms.route.hub = urls("1");
+        assert_eq!(members("1 2", false).for_edge(&terms, &urls("1")), None);
+    }
+}
