@@ -13,12 +13,16 @@ use rustix::process::{Pid, test_kill_process};
 use thiserror::Error;
 
 use crate::config::CLUSTER_FILE;
+use crate::draft::{self, SHARED, Survives};
 
 /// The admin socket, which grants all rights.
 pub const SOCKET: &str = "admin.sock";
 
 /// The lock file. It contains the process id of the owner.
 const LOCK_FILE: &str = "kvs.lock";
+
+/// Keeps the secrets and values of a node out of a Git repository around it.
+const GIT_IGNORE: &str = ".gitignore";
 
 /// Permission bits of users outside the file's group.
 const OTHERS: u32 = 0o007;
@@ -56,6 +60,7 @@ impl DataLock {
         let failed = |source| LockError::Io { path: data_dir.to_owned(), source };
         owner::check_access(data_dir)?;
         create_private(data_dir).map_err(failed)?;
+        let is_new = has_only_given_files(data_dir).unwrap_or(false);
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false);
         let mut file = options.open(data_dir.join(LOCK_FILE)).map_err(failed)?;
@@ -67,6 +72,7 @@ impl DataLock {
         }
         locked.map_err(|error| failed(error.into()))?;
         write_pid(&mut file).map_err(failed)?;
+        hide_from_git(data_dir, is_new);
         Ok(Self { file, data_dir: data_dir.to_owned() })
     }
 }
@@ -130,10 +136,30 @@ fn create_private(data_dir: &Path) -> io::Result<()> {
 
 /// Whether the directory is used by KVS only. Closing a shared one, such as `/tmp`, would break other programs.
 fn is_dedicated(dir: &Path) -> io::Result<bool> {
-    if dir.join(LOCK_FILE).exists() {
-        return Ok(true);
+    Ok(dir.join(LOCK_FILE).exists() || has_only_given_files(dir)?)
+}
+
+/// Whether the directory is empty, except for what a person or the file system gives a new node.
+fn has_only_given_files(dir: &Path) -> io::Result<bool> {
+    let given = ["lost+found", CLUSTER_FILE, "accounts.kvs"];
+    Ok(file_names(dir)?.iter().all(|name| given.contains(&name.as_str())))
+}
+
+/// A directory that had other files may be a person's own, such as the top of a repository, so only the node's files are
+/// ignored there. A failure does not matter to the node, and the next start tries again.
+fn hide_from_git(data_dir: &Path, is_new: bool) {
+    let path = data_dir.join(GIT_IGNORE);
+    if path.symlink_metadata().is_ok() {
+        return;
     }
-    Ok(file_names(dir)?.iter().all(|name| name == "lost+found" || name == CLUSTER_FILE))
+    let others =
+        ["edge.json", "invitation.kvs", "rescue-*", "store.*", "audit.*", "rollback", "backup.tmp"];
+    let own = owner::NEEDED.into_iter().chain(owner::USED).chain(others);
+    let own: Vec<_> =
+        own.filter(|name| *name != GIT_IGNORE).map(|name| format!("/{name}")).collect();
+    let patterns = if is_new { "*".to_owned() } else { own.join("\n") };
+    let text = format!("# The data directory of a KVS node has its secrets.\n{patterns}\n");
+    let _ = draft::replace(&path, text.as_bytes(), SHARED, Survives::OldOrNew);
 }
 
 fn write_pid(file: &mut File) -> io::Result<()> {
@@ -158,6 +184,22 @@ mod tests {
             DataLock::take(&data).unwrap();
             assert_eq!(mode(&data), after, "{before:o}");
         }
+    }
+
+    #[test]
+    fn git_ignores_a_new_directory_and_only_the_files_of_the_node_in_a_shared_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let patterns = |data_dir: &Path| {
+            DataLock::take(data_dir).unwrap();
+            let text = fs::read_to_string(data_dir.join(GIT_IGNORE)).unwrap();
+            text.lines().filter(|line| !line.starts_with('#')).collect::<Vec<_>>().join(" ")
+        };
+        assert_eq!(patterns(&dir.path().join("data")), "*");
+        let shared = patterns(dir.path());
+        assert!(shared.split(' ').all(|pattern| pattern.starts_with('/')), "{shared}");
+        assert!(shared.contains("/cluster.kvs ") && shared.contains("/root-token "), "{shared}");
+        fs::write(dir.path().join(GIT_IGNORE), "mine").unwrap();
+        assert_eq!(patterns(dir.path()), "mine");
     }
 
     #[test]

@@ -15,7 +15,7 @@ use kvs_system::data_dir::DataLock;
 use crate::commands::offline::store_options;
 
 /// Files in the data directory of a node that never ran.
-const FILES_WITHOUT_DATA: [&str; 2] = ["kvs.lock", "cluster.kvs"];
+const FILES_WITHOUT_DATA: [&str; 3] = [".gitignore", "kvs.lock", "cluster.kvs"];
 
 /// What a data directory is before the node joins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

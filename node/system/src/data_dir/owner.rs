@@ -10,14 +10,15 @@ use rustix::io::Errno;
 use rustix::path::Arg;
 use rustix::process::geteuid;
 
-use super::{LOCK_FILE, LockError};
+use super::{GIT_IGNORE, LOCK_FILE, LockError};
 use crate::config::CLUSTER_FILE;
 
 /// What a node cannot start without.
-const NEEDED: [&str; 4] = [LOCK_FILE, CLUSTER_FILE, "accounts.kvs", "store"];
+pub(super) const NEEDED: [&str; 4] = [LOCK_FILE, CLUSTER_FILE, "accounts.kvs", "store"];
 
 /// What else it reads or changes later. Other files may be those of another program.
-const USED: [&str; 12] = [
+pub(super) const USED: [&str; 13] = [
+    GIT_IGNORE,
     "audit",
     "backups",
     "birthplace.state",

@@ -36,6 +36,7 @@ pub(super) const KINDS: &[FileKind] = &[
     kind("store-state", "store.state*", Purpose::Dispensable),
     kind("root-token", "root-token*", Purpose::Dispensable),
     kind("lock", "kvs.lock*", Purpose::Dispensable),
+    kind("git-ignore", ".gitignore*", Purpose::Blank),
     kind("store-lock", "store/LOCK*", Purpose::Blank),
     kind("store-messages", "store/LOG*", Purpose::Blank),
 ];
@@ -65,7 +66,7 @@ enum Purpose {
     Backup,
     Audit,
     Dispensable,
-    /// It is dispensable and has no content.
+    /// It is dispensable, and the node never reads it.
     Blank,
 }
 
