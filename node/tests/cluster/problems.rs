@@ -51,8 +51,8 @@ async fn a_configuration_that_is_not_in_effect_is_a_problem_that_quotes_nothing(
     home.with_settings("log_level: a-secret\n").write_config();
     let problem = node.wait_for_problem("load-failed").await;
     assert!(!problem.to_string().contains("a-secret"), "{problem}");
-    let shown = String::from_utf8(home.attempt(["cluster", "status"]).stdout).unwrap();
-    assert_eq!(shown, format!("! {problem}\n"));
+    let shown = home.run(["cluster", "status"]);
+    assert!(shown.contains(&format!("\n! {problem}\n")), "{shown}");
 
     home.with_settings("tls: {cert_file: a.pem, key_file: a.key}\n").write_config();
     assert!(node.wait_for_problem("restart-needed").await.cause.contains("tls.cert_file"));

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use clap::Args;
-use kvs_client::full::{ClusterStatus, Membership, PeerStatus, Phase, StreamState};
+use kvs_client::full::{ClusterStatus, Health, Membership, PeerStatus, Phase, StreamState};
+use kvs_client::{Client, ErrorCode};
 use kvs_system::config::Environment;
 
 use crate::format::counted;
@@ -38,12 +39,18 @@ pub struct Status {
 impl Status {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.member_client(environment).await?;
-        // A node without a cluster, or whose replication hangs, has no status, but still reports its problems.
+        // A node that waits for its cluster file, or whose replication hangs, has no status, but still reports its problems.
         let health = match client.full().health().await {
             Err(error) if error.status().is_none() => return Err(error.into()),
             health => health.ok(),
         };
         let status = match tokio::time::timeout(TIMEOUT, client.full().cluster()).await {
+            Ok(Err(error))
+                if error.code() == Some(ErrorCode::SwitchedOff)
+                    && let Some(health) = &health =>
+            {
+                standalone(&client, health).await
+            }
             Ok(status) => status.map_err(Failure::from),
             Err(_late) => Err(Failure::new("the node does not return the status of its cluster")),
         };
@@ -62,8 +69,28 @@ impl Status {
     }
 }
 
+/// The status of a node that does not replicate. Its cluster is nil, as in the response to an upgrade.
+async fn standalone(client: &Client, health: &Health) -> Result<ClusterStatus, Failure> {
+    let own = client.members().await?.members.into_iter().next();
+    let own = own.ok_or_else(|| Failure::new("the node does not list itself as a member"))?;
+    let (format, life) = (health.format.unwrap_or(1), "serving".to_owned());
+    Ok(ClusterStatus {
+        node: own.id,
+        name: own.name,
+        life,
+        format,
+        newest_format: format,
+        ..ClusterStatus::default()
+    })
+}
+
 fn summary(status: &ClusterStatus) -> Vec<String> {
     let ClusterStatus { cluster, name, node, .. } = status;
+    if cluster.is_nil() {
+        return vec![format!(
+            "{name} ({node}) is standalone: it replicates with no other node until you run `kvs cluster invite`"
+        )];
+    }
     let is_alone = !status.peers.iter().any(PeerStatus::is_joined);
     let records = status.records.map(|count| format!(", {}", counted(count, "record")));
     let digest = status.root.as_ref().map(|root| format!(", digest {root}"));
@@ -247,7 +274,7 @@ mod tests {
     #[test]
     fn a_node_in_its_initial_sync_is_not_shown_as_synced() {
         let summary_with = |fields: &str| {
-            let id = Uuid::nil();
+            let id = Uuid::max();
             let status = format!(
                 r#"{{"cluster":"{id}","node":"{id}","name":"one","now":9,"held":8,"held_age":1,
                 "horizon":0,"dead_waiting":0,"clock_ahead":0,"peers":[],{fields}}}"#
