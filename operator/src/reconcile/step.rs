@@ -119,7 +119,7 @@ impl Reconciler<'_> {
         }
         let Some(step) = &plan.step else { return Ok(()) };
         let failed = |error| FailedWrite::Step(step.clone(), error);
-        self.update_live_config_map(snapshot, plan, written).await.map_err(failed)?;
+        self.update_live_config_map(snapshot, active, plan, written).await.map_err(failed)?;
         steps::execute(&self.ctx.client, &self.builder, snapshot, step).await.map_err(failed)?;
         self.record_step(plan, event_note(step, snapshot)).await;
         Ok(())
@@ -129,12 +129,14 @@ impl Reconciler<'_> {
     async fn update_live_config_map(
         &self,
         snapshot: &Snapshot,
+        active: Option<&ActiveTemplate>,
         plan: &Plan,
         written: &mut LiveState,
     ) -> Result<(), StepError> {
         let wanted = LiveState::of(plan);
         if *written != wanted {
-            objects::apply(&self.ctx.client, self.live_config_map(snapshot, plan), None).await?;
+            let map = self.live_config_map(snapshot, active, plan);
+            objects::apply(&self.ctx.client, map, None).await?;
             *written = wanted;
         }
         Ok(())

@@ -220,7 +220,7 @@ impl Reconciler<'_> {
         }
         wanted.push(self.builder.config_map(&active.template.config));
         wanted.push(self.builder.template_map(&active.template));
-        wanted.push(self.live_config_map(snapshot, plan));
+        wanted.push(self.live_config_map(snapshot, Some(active), plan));
         wanted
     }
 
@@ -300,10 +300,16 @@ impl Reconciler<'_> {
     }
 
     /// The live `ConfigMap`. While `spec.config` is invalid, nodes keep their previous settings.
-    pub(super) fn live_config_map(&self, snapshot: &Snapshot, plan: &Plan) -> Value {
+    pub(super) fn live_config_map(
+        &self,
+        snapshot: &Snapshot,
+        active: Option<&ActiveTemplate>,
+        plan: &Plan,
+    ) -> Value {
         let current = snapshot.config_maps.live(&self.builder.names);
         let settings = if self.builder.config().is_ok() {
-            self.builder.live_settings()
+            let hash = active.map_or("", |active| &active.template.hash);
+            current.next_settings(self.builder.live_settings(), &snapshot.observed, hash)
         } else {
             current.settings
         };

@@ -15,7 +15,7 @@ use thiserror::Error;
 use super::{ResourceBuilder, hash};
 use crate::crd::{NodeConfig, TlsMode};
 use crate::names::{BACKUP_DIRECTORY, CLIENT_PORT, CLUSTER_FILE, HOME, Names, PEER_PORT};
-use crate::observed::{Ordinal, StoreState};
+use crate::observed::{ObservedState, Ordinal, StoreState};
 
 /// Seconds that a node needs at most to close its store.
 const CLOSING: u64 = 15;
@@ -135,6 +135,8 @@ const LIVE_FILE: &str = "live.yaml";
 const FENCED: &str = "fenced";
 /// Setting that keeps empty nodes from initializing a cluster.
 const JOIN_ONLY: &str = "join_only";
+/// Setting with the times of backups.
+const BACKUP_SCHEDULE: &str = "backup_schedule";
 /// Key in the `ConfigMap` for [`StoreState::Unknown`]. Without it, `join_only` means that there was a store, as
 /// it did for earlier operators.
 const UNKNOWN: &str = "store-unknown";
@@ -181,6 +183,25 @@ impl LiveConfig {
         let links = settings.remove(LINKS).and_then(|links| serde_json::from_value(links).ok());
         let home = map["metadata"]["annotations"][HOME].as_str().map(str::to_owned);
         Self { settings, fenced, store, links: links.unwrap_or_default(), home }
+    }
+
+    /// Those of the `wanted` settings that may replace these now. A first backup schedule waits until all pods have the
+    /// template with this hash, since earlier pods may lack its target and recipients.
+    #[doc(hidden)]
+    pub fn next_settings(
+        &self,
+        mut wanted: Map<String, Value>,
+        observed: &ObservedState,
+        template_hash: &str,
+    ) -> Map<String, Value> {
+        let is_rolled_out = observed.set.as_ref().is_none_or(|set| {
+            let is_known = set.template_hash == template_hash && set.generation_observed;
+            is_known && observed.pods.values().all(|pod| pod.revision == set.update)
+        });
+        if !is_rolled_out && self.settings.get(BACKUP_SCHEDULE).is_none_or(Value::is_null) {
+            wanted.remove(BACKUP_SCHEDULE);
+        }
+        wanted
     }
 }
 

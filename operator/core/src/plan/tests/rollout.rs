@@ -14,6 +14,21 @@ fn stuck(problem: Option<&str>) -> ObservedState {
 }
 
 #[test]
+fn first_backup_schedule_waits_until_all_pods_have_its_target() {
+    use crate::build::LiveConfig;
+    let wanted = serde_json::Map::from_iter([("backup_schedule".into(), "0 3 * * *".into())]);
+    let applies = |live: &LiveConfig, observed: &ObservedState, hash: &str| {
+        live.next_settings(wanted.clone(), observed, hash) == wanted
+    };
+    let (none, hash) = (LiveConfig::default(), desired(3).template_hash);
+    assert!(applies(&none, &settled(3), &hash));
+    assert!(applies(&none, &ObservedState { set: None, ..settled(0) }, &hash));
+    assert!(!applies(&none, &settled(3), "not in the StatefulSet yet"));
+    assert!(!applies(&none, &rolling(3), &hash));
+    assert!(applies(&LiveConfig { settings: wanted.clone(), ..none }, &rolling(3), &hash));
+}
+
+#[test]
 fn starting_pod_is_not_replaced_during_a_stuck_rollout() {
     let starts = plan(&desired(3), &stuck(None));
     assert_eq!((starts.set.unwrap().partition, starts.step), (Some(2), None));
