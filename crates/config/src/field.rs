@@ -18,6 +18,8 @@ pub(crate) struct Field {
     pub(crate) allowed: fn() -> Option<String>,
     pub(crate) get: fn(&Settings) -> Raw,
     pub(crate) set: fn(&mut Settings, &Raw) -> Result<(), Reason>,
+    /// Gives the first settings the value of the second.
+    pub(crate) copy: fn(&mut Settings, &Settings),
     /// Calls the function with each path in the value.
     pub(crate) change_paths: fn(&mut Settings, &mut ChangePath<'_>),
 }
@@ -150,6 +152,7 @@ macro_rules! settings {
                     settings.$field = <$type as $crate::value::Setting>::read(raw, &bounds)?;
                     Ok(())
                 },
+                copy: |to, from| to.$field.clone_from(&from.$field),
                 change_paths: |settings, change| {
                     $crate::value::Setting::change_paths(&mut settings.$field, change);
                 },
@@ -167,6 +170,7 @@ macro_rules! settings {
                         <$leaf_type as $crate::value::Setting>::read(raw, &bounds)?;
                     Ok(())
                 },
+                copy: |to, from| to.$group.$leaf.clone_from(&from.$group.$leaf),
                 change_paths: |settings, change| {
                     $crate::value::Setting::change_paths(&mut settings.$group.$leaf, change);
                 },

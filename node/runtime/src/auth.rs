@@ -378,6 +378,17 @@ pub(crate) fn stored(store: &dyn Read, now: UnixMillis) -> Result<Vec<(Key, Vers
     Ok(records)
 }
 
+/// The accounts of a store that no node runs on.
+pub(crate) fn stored_directory(store: &dyn Read, now: UnixMillis) -> Result<Directory, StoreError> {
+    let mut directory = Directory::default();
+    for (key, version) in stored(store, now)? {
+        if let Some(path) = AccountPath::parse(&key) {
+            apply(&mut directory, &path, &key, &version);
+        }
+    }
+    Ok(directory)
+}
+
 fn apply(directory: &mut Directory, path: &AccountPath, key: &Key, version: &Version) {
     let Body::Value(value) = &version.body else { return directory.remove(path) };
     let decoded = value.bytes().map_err(|error| error.to_string());

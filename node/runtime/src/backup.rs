@@ -1,7 +1,7 @@
 //! Backups of a running node, one at a time, on demand and by schedule.
 //!
 //! A backup `NAME` consists of two files: `NAME.tar.zst` with the files of the store, and `NAME.manifest.json` with
-//! their hashes. The manifest is written last, so that an unfinished backup is none. With `backup_recipients`, the first
+//! their hashes. Each appears complete or not at all, and an archive is usable without its manifest. With `backup_recipients`, the first
 //! file is [encrypted](encryption), and is named `NAME.tar.zst.age`.
 //!
 //! A backup copies files instead of exporting values. This takes one pass, keeps the history, and is restored as fast
@@ -10,6 +10,7 @@
 //! Reading order: [`Manifest`], [`storage`] (where backups are), [`archive`] (files to bytes and back), [`create`],
 //! [`catalog`] (lists, reads and deletes backups), [`restore`](mod@restore) (also verifies them), [`timetable`].
 
+mod access;
 mod archive;
 mod catalog;
 mod create;
@@ -18,6 +19,7 @@ pub mod image;
 mod loose;
 mod manifest;
 mod name;
+mod plan;
 mod restore;
 pub mod start_over;
 pub mod storage;
@@ -40,8 +42,9 @@ use kvs_core::causes::with_causes;
 use kvs_storage::records::Source;
 use kvs_storage::store::RocksStore;
 use thiserror::Error;
-use tokio::runtime::Handle;
+use tokio::sync::watch;
 
+pub use access::Findings;
 pub use archive::{DamageError, Progress, check_checksum};
 pub use catalog::{CatalogError, Found, find, unpack};
 pub use create::{CreateError, create_in};
@@ -50,6 +53,7 @@ use kvs_system::time::monotonic;
 pub use loose::{LooseArchive, LooseError};
 pub use manifest::{Manifest, ManifestError};
 pub use name::BackupName;
+use plan::Plan;
 pub use restore::{
     RestoreError, RestoreOptions, Restored, check_restore_finished, forget_restore, private_folder,
     restore, verify,
@@ -65,7 +69,8 @@ const CHECK_EVERY: Duration = Duration::from_millis(250);
 pub struct Backups {
     /// `None` if the store is in memory.
     store: Option<Arc<RocksStore>>,
-    storage: Arc<dyn BackupStorage>,
+    first_storage: Arc<dyn BackupStorage>,
+    plan: watch::Sender<Plan>,
     state: Mutex<State>,
     unpacked: unpacked::Unpacked,
 }
@@ -100,20 +105,38 @@ impl Backups {
         settings: &Settings,
         store: Option<Arc<RocksStore>>,
     ) -> Result<Self, BackupStorageError> {
-        let storage = storage::of_settings(settings, Handle::current())?;
+        let plan = Plan::new(settings)?;
         let mut state = State::default();
         state.timetable.schedule = schedule_of(settings);
         unpacked::remove_all(&settings.data_dir);
         Ok(Self {
             store,
-            storage,
+            first_storage: plan.storage.clone(),
+            plan: watch::Sender::new(plan),
             state: Mutex::new(state),
             unpacked: unpacked::Unpacked::default(),
         })
     }
 
+    /// The storage of the settings that the node has started with.
     pub fn storage(&self) -> &Arc<dyn BackupStorage> {
-        &self.storage
+        &self.first_storage
+    }
+
+    fn present_storage(&self) -> Arc<dyn BackupStorage> {
+        self.plan.borrow().storage.clone()
+    }
+
+    /// Applies all settings of backups, or none. A running backup keeps the earlier ones.
+    #[doc(hidden)]
+    pub fn reconfigure(&self, new: &Settings) -> Result<(), BackupStorageError> {
+        let changed = self.plan.borrow().changed_to(new)?;
+        if let Some(plan) = changed {
+            self.plan.send_replace(plan);
+        }
+        // The schedule is last, so that its first backup has the new target and recipients.
+        self.reschedule(new);
+        Ok(())
     }
 
     /// Applies a changed schedule.
@@ -123,14 +146,14 @@ impl Backups {
 
     /// Running, scheduled and past backups.
     pub fn status(&self) -> BackupStatus {
-        let state = self.lock();
+        let (target, state) = (self.present_storage().to_string(), self.lock());
         let running = state.running.as_ref().map(|(name, progress)| {
             let (done, total) = progress.get();
             BackupProgress { name: name.to_string(), done, total }
         });
         let millis = |took: Duration| u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
         BackupStatus {
-            target: self.storage.to_string(),
+            target,
             schedule: state.timetable.schedule.as_ref().map(ToString::to_string),
             next: state.timetable.next(),
             running,
@@ -152,9 +175,11 @@ impl Backups {
         self.lock().timetable.is_overdue(uptime)
     }
 
-    /// Lists the backups. Blocks.
+    /// Lists the backups, except for one that is being made. Blocks.
     pub fn find(&self) -> Result<Vec<Found>, BackupStorageError> {
-        catalog::find(&*self.storage)
+        let mut found = catalog::find(&*self.present_storage())?;
+        found.retain(|found| found.manifest.is_ok() || !self.is_making(&found.name));
+        Ok(found)
     }
 
     /// The archive of a backup with its name and size, if it exists. Blocks.
@@ -162,25 +187,26 @@ impl Backups {
         &self,
         name: &BackupName,
     ) -> Result<Option<(impl Read + Send + use<>, Stored)>, BackupStorageError> {
-        let files = self.storage.list()?.into_iter();
+        let storage = self.present_storage();
+        let files = storage.list()?.into_iter();
         let found = files
             .filter(|it| BackupName::of_archive(&it.file).as_ref() == Some(name))
             .min_by_key(|it| it.file.len());
         let Some(stored) = found else { return Ok(None) };
-        let manifest = catalog::read_manifest(&*self.storage, name).ok();
+        let manifest = catalog::read_manifest(&*storage, name).ok();
         let is_encrypted = stored.file != name.archive();
         let complete =
-            manifest.and_then(|it| catalog::complete_size(&*self.storage, name, is_encrypted, &it));
+            manifest.and_then(|it| catalog::complete_size(&*storage, name, is_encrypted, &it));
         if complete.is_some_and(|size| size != stored.size) {
             let what = format!("serve {name}, whose size does not match its manifest, from");
-            return Err(BackupStorageError::failed(&self.storage, what, "the backup is damaged"));
+            return Err(BackupStorageError::failed(&storage, what, "the backup is damaged"));
         }
-        Ok(Some((self.storage.open(&stored.file)?, stored)))
+        Ok(Some((storage.open(&stored.file)?, stored)))
     }
 
     /// Deletes a backup, and returns whether it existed. Blocks.
     pub fn delete(&self, name: &BackupName) -> Result<bool, BackupStorageError> {
-        let deleted = catalog::delete(&*self.storage, name)?;
+        let deleted = catalog::delete(&*self.present_storage(), name)?;
         let mut state = self.lock();
         if state.last_success.as_ref().is_some_and(|last| last.name == name.as_str()) {
             state.last_success = None;
@@ -194,7 +220,7 @@ impl Backups {
         database: &Arc<Database>,
         name: BackupName,
     ) -> Option<Result<Source, String>> {
-        self.unpacked.open(database, &self.storage, name).await
+        self.unpacked.open(database, &self.present_storage(), name).await
     }
 
     /// Whether this backup is being made.
@@ -234,22 +260,23 @@ impl Backups {
     ) {
         let began = monotonic();
         let making = kvs_system::task::spawn_blocking({
-            let (backups, database, name) = (self.clone(), database.clone(), name.clone());
+            let (plan, database, name) =
+                (self.plan.borrow().clone(), database.clone(), name.clone());
             move || {
                 let options = create::CreateOptions {
                     store: &store,
                     data_dir: &database.settings().data_dir,
-                    storage: &*backups.storage,
+                    storage: &*plan.storage,
                     name: &name,
                     node_name: &database.name(),
-                    recipients: &database.settings().backup_recipients,
+                    recipients: &plan.settings.backup_recipients,
                     at,
                     stop: database.lifecycle().ending_tasks(),
                     progress: &progress,
                 };
-                backups.remove_interrupted(&database);
+                plan.remove_interrupted(&database);
                 let made = create::create(&options)?;
-                backups.delete_old(&database, &name, &made)?;
+                plan.delete_old(&database, &name, &made)?;
                 Ok::<_, CreateError>(made)
             }
         });
@@ -269,39 +296,6 @@ impl Backups {
             }
             Err(error) => self.failed(&name, &database, error.to_string()),
         }
-    }
-
-    /// Removes what an interrupted backup left. If that fails, the next backup tries again. The new one does not depend
-    /// on it, and can wait longer for a busy S3.
-    fn remove_interrupted(&self, database: &Database) {
-        if let Err(error) = catalog::remove_interrupted(&*self.storage, database.identity().node) {
-            tracing::warn!(reason = with_causes(&error), "an interrupted backup was not removed");
-        }
-    }
-
-    /// Deletes backups older than `backup_retention`. Fails only if the new backup turns out to be damaged.
-    fn delete_old(
-        &self,
-        database: &Database,
-        new: &BackupName,
-        made: &create::Made,
-    ) -> Result<(), CreateError> {
-        let (kept, stop) = ((database.identity().node, new), database.lifecycle().ending_tasks());
-        let retention = database.settings().backup_retention.into();
-        let now = database.safe_time();
-        match catalog::prune(&*self.storage, kept, made.encrypted.as_ref(), retention, now, stop) {
-            Ok(old) => {
-                for name in old {
-                    tracing::info!(backup = %name, "a backup is older than backup_retention: deleted");
-                }
-            }
-            Err(CatalogError::BackupStorage(error)) => {
-                tracing::warn!(reason = with_causes(&error), "old backups were not deleted");
-            }
-            Err(_) if stop.is_cancelled() => {}
-            Err(error) => return Err(CreateError::ReadBack(error)),
-        }
-        Ok(())
     }
 
     /// Runs the schedule until the node stops. `begin` calls [`Self::begin`] if the node may make a backup now.
@@ -370,7 +364,7 @@ impl Backups {
 
 impl fmt::Debug for Backups {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Backups({})", self.storage)
+        write!(f, "Backups({})", self.present_storage())
     }
 }
 

@@ -3,6 +3,7 @@
 mod download;
 mod file;
 mod offline;
+mod report;
 
 use std::time::Duration;
 
@@ -133,12 +134,13 @@ async fn list(remote: &Remote, environment: &Environment) -> CommandResult {
     }
     let mut table = Table::new(["NAME", "CREATED", "RECORDS", "BYTES", "STATE"]);
     for BackupView { name, created, records, size, damaged, encrypted, .. } in listed.backups {
+        let state = if records.is_some() { "ok" } else { "no manifest" };
         table.row([
             name,
             created.map_or_else(String::new, format::utc),
             records.map_or_else(String::new, |records| records.to_string()),
             size.to_string(),
-            damaged.unwrap_or_else(|| "ok".to_owned()) + mark(encrypted),
+            damaged.unwrap_or_else(|| state.to_owned()) + mark(encrypted),
         ]);
     }
     table.print()

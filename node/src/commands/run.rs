@@ -26,7 +26,7 @@ use super::allocator;
 /// Prints the addresses and the data directory of the node once it is ready, or after 10 seconds what it waits for. Ctrl-C
 /// or SIGTERM stops it after its requests have finished.
 ///
-/// On SIGHUP, and when the files change, the node reloads `log_level`, `backup_schedule`, `links`, `join_only`, the rate
+/// On SIGHUP, and when the files change, the node reloads `log_level`, the settings of backups, `links`, `join_only`, the rate
 /// limits, the cluster file, and the certificates of `tls` and `peer_tls`; other settings need a restart. On SIGHUP a node in
 /// the background also reopens its log file.
 ///

@@ -2,9 +2,10 @@
 
 use std::fmt::Write as _;
 
+use assert_cmd::assert::OutputAssertExt as _;
 use serde_json::Value;
 
-use crate::support::{Home, Machine, Site, http, one_line, stdout, wait};
+use crate::support::{Home, Machine, OneNode, Site, http, one_line, stdout, wait};
 
 fn import(machine: &Machine, url: &str, keys: usize, size: usize) {
     let mut lines = String::new();
@@ -162,6 +163,59 @@ fn a_downloaded_backup_is_restored_under_any_name_unless_it_is_damaged() {
     one_line(&machine.kvs(download).assert().failure(), ["does not match its manifest"]);
     assert!(!machine.path("my backup (1)").exists());
     assert!(machine.run(["audit", "list", "--server", &url]).contains("admin:backups:download"));
+}
+
+#[test]
+fn a_download_that_is_copied_back_is_listed_rolled_back_to_and_deleted() {
+    let node = OneNode::new();
+    node.run(["put", "shop/limit", "10"]);
+    let name = node.json(["backup", "create", "--json"])["name"].as_str().unwrap().to_owned();
+    node.run(["backup", "download", &name]);
+    node.run(["backup", "delete", &name]);
+    node.run(["put", "shop/limit", "0"]);
+    assert!(node.run(["backup", "verify", &name]).contains("is valid"));
+
+    let file = format!("{name}.tar.zst");
+    let (whole, copy) = (
+        std::fs::read(node.machine.path(&file)).unwrap(),
+        node.machine.path(&format!("data-node1/backups/{file}")),
+    );
+    let rollback = ["rollback", "shop", "--from-backup", &file, "--yes"];
+    std::fs::write(&copy, &whole[..whole.len() - 1]).unwrap();
+    one_line(&node.kvs(rollback).assert().code(1), ["is damaged"]);
+    std::fs::write(&copy, whole).unwrap();
+    let listed = node.run(["backup", "list"]);
+    assert!(listed.contains(&name) && listed.contains("no manifest"), "{listed}");
+    node.run(rollback);
+    assert_eq!(node.run(["get", "shop/limit"]), "10");
+    node.run(["backup", "delete", &file]);
+    assert!(!copy.exists());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_standalone_node_has_a_status_reloads_its_backups_and_is_restored_with_its_tokens() {
+    let site = Site::new();
+    let home = site.home(1, "auth_enabled: true\nclustering_enabled: false\n");
+    let node = home.start_ready().await;
+    node.wait_until_ready().await;
+    assert!(home.run(["cluster", "status"]).contains("is standalone"));
+    let token = home.run(["token", "create", "--root"]);
+    let target = home.folder().join("elsewhere");
+    home.with_settings(&format!("backup_target: {}\n", target.display())).write_config();
+    node.logs(["reloaded the configuration", "backup_target"]).await;
+    let created = home.run(["backup", "create"]);
+    node.stop().await;
+
+    std::fs::remove_dir_all(home.data().join("store")).unwrap();
+    let backup = target.join(created.split(':').next().unwrap());
+    let mut restore = home.program();
+    restore.args(["backup", "restore"]).arg(backup).arg("--data-dir").arg(home.data());
+    let report = stdout(&restore.assert().success());
+    assert!(report.contains("tokens stay valid") && report.contains("not in a backup"), "{report}");
+    let node = home.start_ready().await;
+    node.wait_until_ready().await;
+    let list = http().get(format!("{}/kv/_ls", node.url())).bearer_auth(token.trim());
+    assert_eq!(list.send().await.unwrap().status(), 200);
 }
 
 #[tokio::test]

@@ -70,7 +70,7 @@ async fn a_backup_during_which_the_process_is_killed_is_complete_or_absent() {
     let folder = home.data().join("backups");
     let storage = Folder::new(&folder, 0);
     let found = backup::find(&storage).unwrap();
-    for found in &found {
+    for found in found.iter().filter(|found| found.manifest.is_ok()) {
         backup::verify(&storage, &found.name, &std::env::temp_dir(), &Progress::default()).unwrap();
     }
     // A kill just before the manifest leaves a complete archive.

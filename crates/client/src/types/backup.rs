@@ -20,7 +20,7 @@ pub struct Backup {
     pub cluster: Option<Uuid>,
     /// The size in bytes.
     pub size: u64,
-    /// The number of records, with tombstones.
+    /// The number of records, with tombstones. Missing if the backup is damaged or has no manifest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub records: Option<u64>,
     /// The root of the digest tree of all records.
@@ -58,7 +58,8 @@ pub struct BackupStarted {
 pub struct BackupStatus {
     /// The location of backups.
     pub target: String,
-    /// The schedule, as five cron fields in UTC. Missing if backups are created only on request.
+    /// The schedule, as five cron fields in UTC, or after `CRON_TZ=` and their time zone. Missing if backups are created only
+    /// on request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<String>,
     /// When the next backup starts, in Unix milliseconds.

@@ -126,6 +126,39 @@ fn a_difference_says_what_is_taken_over_and_what_needs_a_restart() {
 }
 
 #[test]
+fn settings_that_belong_together_apply_together() {
+    let changes = |change: fn(&mut Settings)| {
+        let mut new = Settings::default();
+        change(&mut new);
+        let Changes { reloaded, need_restart } = diff(&Settings::default(), &new);
+        (reloaded.len(), need_restart.len())
+    };
+    let backups = changes(|new| {
+        new.backup_schedule = Some("0 3 * * *".into());
+        new.backup_target = Some("s3://bucket".into());
+        new.backup_s3.region = Some("north".into());
+        new.backup_recipients = vec!["age1".into()];
+        new.backup_retention = Duration::days(90);
+    });
+    assert_eq!(backups, (5, 0));
+    let limits = changes(|new| {
+        new.trusted_proxies = vec!["10.0.0.0/8".into()];
+        new.rate_limit_window = Duration::seconds(1);
+        new.failed_login_limit += 1;
+    });
+    assert_eq!(limits, (0, 3));
+    assert_eq!(changes(|new| new.links = vec!["fra:9081".into()]), (1, 0));
+    let links = changes(|new| {
+        new.links = vec!["fra:9081".into()];
+        new.peer_tls.ca_file = Some("ca.pem".into());
+    });
+    assert_eq!(links, (0, 2));
+    assert_eq!(changes(|new| new.tls.cert_file = Some("a.pem".into())), (0, 1));
+    // The operator would otherwise move them out of the configuration of running pods.
+    assert!(crate::may_be_live("backup_schedule") && !crate::may_be_live("backup_target"));
+}
+
+#[test]
 fn the_live_file_counts_more_than_the_other_and_less_than_a_variable() {
     let main = "log_level: warn\nrate_limit: 5\nrevisions: 7\n";
     let live = "log_level: debug\nrate_limit: 6\nfenced: [db-2]\n";

@@ -170,7 +170,7 @@ async fn open_backup(context: &Context, name: String) -> Result<Source, Error> {
     } else if !context.caller.is_local_admin() && !context.client.is_local() {
         return Err(Error::NotLocal);
     }
-    let name = BackupName::parse(&name).ok_or(Error::NoBackup(name))?;
+    let name = BackupName::of_any(&name).ok_or(Error::NoBackup(name))?;
     let opened =
         context.node.backups().open(context.database(), name).await.ok_or(Error::Unpacking)?;
     opened.map_err(|reason| Error::Content(format!("the backup cannot be used: {reason}")))

@@ -66,7 +66,8 @@ function Facts({ status, newest, isListed }: { status: BackupStatus; newest: Bac
       <dd>
         {schedule ? (
           <>
-            <code>{schedule}</code> (UTC), next <Time at={next} />
+            <code>{schedule}</code>
+            {schedule.startsWith("CRON_TZ=") ? "" : " (UTC)"}, next <Time at={next} />
           </>
         ) : (
           <>

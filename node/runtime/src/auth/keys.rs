@@ -27,7 +27,7 @@ pub struct ClusterKeys {
 }
 
 impl ClusterKeys {
-    pub(super) fn of(file: &ClusterFile) -> Self {
+    pub(crate) fn of(file: &ClusterFile) -> Self {
         let first = (file.signing_key().id().to_owned(), *file.signing_key().seed());
         let secrets = (0..file.secrets().len()).filter_map(|at| file.accounts_key(at)).collect();
         Self { cluster: file.cluster(), first, secrets }

@@ -249,8 +249,9 @@ pub(super) fn unpack(
     }
 }
 
-/// Unpacks an archive without its manifest, and describes it. The checksum of the compression finds any damage.
-pub(super) fn survey(from: impl Read, into: &Path) -> Result<Packed, DamageError> {
+/// Describes an archive without its manifest. With a folder, also unpacks it there. The checksum of the compression finds
+/// any damage.
+pub(super) fn survey(from: impl Read, into: Option<&Path>) -> Result<Packed, DamageError> {
     let broken = |error: io::Error| DamageError::Archive(error.to_string());
     let source = BufReader::with_capacity(STEP, Hashing::new(from, None));
     let mut archive = Archive::new(Decoder::with_buffer(source).map_err(broken)?);
@@ -261,7 +262,7 @@ pub(super) fn survey(from: impl Read, into: &Path) -> Result<Packed, DamageError
         let Some((FOLDER, name)) = path.split_once('/').filter(|(_, name)| is_plain(name)) else {
             return Err(DamageError::Archive(format!("{path:?} is not a file of a store")));
         };
-        let FileDigest { size, blake3 } = copy(&mut entry, name, Some(into))?;
+        let FileDigest { size, blake3 } = copy(&mut entry, name, into)?;
         files.push(FileEntry { name: name.to_owned(), size, blake3 });
     }
     Ok(Packed { archive: finish(archive).map_err(broken)?, files })

@@ -16,6 +16,9 @@ use super::manifest::FileDigest;
 use super::storage::{self, BackupSource, BackupStorage, BackupStorageError};
 use super::{BackupName, Manifest, ManifestError, encryption};
 
+/// In [`Found::manifest`], for an archive that is alone. That is no damage.
+const NO_MANIFEST: &str = "it has no manifest";
+
 /// A backup in a storage.
 #[derive(Debug)]
 pub struct Found {
@@ -23,7 +26,7 @@ pub struct Found {
     /// Bytes of its archive.
     pub size: u64,
     pub is_encrypted: bool,
-    /// The manifest, or why the backup cannot be restored.
+    /// The manifest, or why there is none that can be used.
     pub manifest: Result<Manifest, String>,
 }
 
@@ -43,15 +46,18 @@ impl Found {
     /// The backup as the API returns it.
     pub fn view(&self) -> Backup {
         let manifest = self.manifest.as_ref().ok();
+        let fault = self.manifest.as_ref().err();
+        let is_alone = fault.is_some_and(|fault| fault == NO_MANIFEST);
+        let named = self.name.time().filter(|_| is_alone).map(|time| time.0);
         Backup {
             name: self.name.to_string(),
-            created: manifest.map(|it| it.created),
+            created: manifest.map(|it| it.created).or(named),
             node: manifest.map(|it| it.node),
             cluster: manifest.and_then(|it| it.cluster),
             size: self.size,
             records: manifest.map(|it| it.records),
             root: manifest.map(|it| it.root.clone()),
-            damaged: self.manifest.as_ref().err().cloned(),
+            damaged: fault.filter(|_| !is_alone).cloned(),
             encrypted: self.is_encrypted,
         }
     }
@@ -66,15 +72,18 @@ pub(super) fn find_among(storage: &dyn BackupStorage, listed: Vec<storage::Store
     let files: BTreeMap<String, u64> =
         listed.into_iter().map(|stored| (stored.file, stored.size)).collect();
     let mut found = Vec::new();
-    for name in files.keys().filter_map(|file| BackupName::of_manifest(file)) {
+    let name_of = |file: &String| BackupName::of_manifest(file).or(BackupName::of_archive(file));
+    for name in files.keys().filter_map(name_of).collect::<BTreeSet<_>>() {
         // A decrypted copy beside it needs no key, so that one counts.
         let [plain, encrypted] =
             [name.archive(), name.encrypted_archive()].map(|file| files.get(&file).copied());
         let (size, is_encrypted) = (plain.or(encrypted), plain.is_none() && encrypted.is_some());
-        let manifest = match read_manifest(storage, &name) {
+        let manifest = files.contains_key(&name.manifest()).then(|| read_manifest(storage, &name));
+        let manifest = match manifest {
+            None => Err(NO_MANIFEST.to_owned()),
             // It was deleted after the listing.
-            Err(CatalogError::BackupStorage(BackupStorageError::Absent { .. })) => continue,
-            manifest => manifest.map_err(|error| error.to_string()),
+            Some(Err(CatalogError::BackupStorage(BackupStorageError::Absent { .. }))) => continue,
+            Some(manifest) => manifest.map_err(|error| error.to_string()),
         };
         let manifest = manifest.and_then(|manifest| {
             let size = size.ok_or("its data is missing")?;
@@ -130,13 +139,13 @@ pub fn unpack(
     Ok(manifest)
 }
 
-/// Deletes a backup, and returns whether any part of it existed. The manifest is deleted first, since the rest is no
-/// backup without it.
+/// Deletes a backup, and returns whether any part of it existed. The manifest is deleted last, since retention
+/// would keep an archive without it.
 pub(super) fn delete(
     storage: &dyn BackupStorage,
     name: &BackupName,
 ) -> Result<bool, BackupStorageError> {
-    let files = [name.manifest(), name.archive(), name.encrypted_archive()];
+    let files = name.files();
     let there = storage.list()?.iter().any(|stored| files.contains(&stored.file));
     for file in files {
         storage.delete(&file)?;
@@ -145,7 +154,7 @@ pub(super) fn delete(
 }
 
 /// Removes what a node left when it was killed during a backup. An archive without a manifest is complete and can be
-/// restored, so it stays for as long as other backups.
+/// restored, so it stays.
 pub(super) fn remove_interrupted(
     storage: &dyn BackupStorage,
     node: NodeId,
@@ -157,6 +166,8 @@ pub(super) fn remove_interrupted(
 ///
 /// The caller names that backup because dates cannot tell which one was made last: a clock may have been wrong.
 /// If it is `encrypted`, it is compared with that digest.
+///
+/// An archive without a manifest stays: a person has usually copied it here to use it, and it may be the only copy.
 pub(super) fn prune(
     storage: &dyn BackupStorage,
     (node, kept): (NodeId, &BackupName),
@@ -167,9 +178,8 @@ pub(super) fn prune(
 ) -> Result<Vec<BackupName>, CatalogError> {
     // Names of one node sort by time.
     let oldest = BackupName::new(node, now.before(retention)).min(kept.clone());
-    let names = storage.list()?.into_iter().filter_map(|stored| {
-        BackupName::of_manifest(&stored.file).or_else(|| BackupName::of_archive(&stored.file))
-    });
+    let names =
+        storage.list()?.into_iter().filter_map(|stored| BackupName::of_manifest(&stored.file));
     let old: BTreeSet<_> = names.filter(|name| name.is_of(node) && *name < oldest).collect();
     if !old.is_empty() {
         let manifest = read_manifest(storage, kept)?;

@@ -63,7 +63,9 @@ pub(super) fn create(options: &CreateOptions<'_>) -> Result<Made, CreateError> {
     let manifest = content.manifest(options.name, options.node_name, options.at, packed);
     let bytes = manifest.to_bytes().map_err(|error| StoreError::Failed(error.to_string()))?;
     let write = |out: &mut dyn io::Write| out.write_all(&bytes);
-    options.storage.write(&options.name.manifest(), options.stop, &mut { write })?;
+    let written = options.storage.write(&options.name.manifest(), options.stop, &mut { write });
+    // Retention would never delete the archive alone.
+    written.inspect_err(|_| drop(catalog::delete(options.storage, options.name)))?;
     Ok(Made { manifest, encrypted })
 }
 

@@ -55,7 +55,7 @@ impl LooseArchive {
         let folder = private_folder(".kvs-inspect-", scratch).map_err(failed)?;
         let files = RocksStore::directory(folder.path());
         fs::create_dir(&files).map_err(failed)?;
-        let packed = archive::survey(data, &files)?;
+        let packed = archive::survey(data, Some(&files))?;
         let store = RocksStore::open_copy(folder.path())?;
         local::check_format(&store, Path::new(file), Format::NEWEST)?;
         let content = Content::of(&store)?;

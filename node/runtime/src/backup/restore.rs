@@ -21,11 +21,13 @@ use tempfile::TempDir;
 use thiserror::Error;
 use uuid::Uuid;
 
+use super::access::{self, Relation};
 use super::archive::{self, Progress};
 use super::catalog::{self, CatalogError};
 use super::create::remove;
 use super::storage::BackupSource;
 use super::{BackupName, Manifest};
+use crate::cluster::STANDALONE_CLUSTER_FILE;
 
 /// A folder in the data directory that exists during a restore. No node starts while it has files.
 pub(super) const RESTORING: &str = "restoring";
@@ -34,7 +36,7 @@ pub(super) const RESTORING: &str = "restoring";
 const RESTORED: &str = "restored";
 
 /// What an empty data directory may contain.
-const IGNORED: [&str; 2] = [CLUSTER_FILE, "lost+found"];
+const IGNORED: [&str; 3] = [CLUSTER_FILE, STANDALONE_CLUSTER_FILE, "lost+found"];
 
 /// Each of these shows that a directory is a node's.
 const OF_A_NODE: [&str; 2] = ["kvs.lock", RESTORING];
@@ -45,7 +47,8 @@ pub struct RestoreOptions<'a> {
     pub name: &'a BackupName,
     /// The data directory of the new node.
     pub data_dir: &'a Path,
-    /// The cluster to join. By default that of the cluster file in the data directory, or a new one.
+    /// The cluster to join. By default that of the cluster file in the data directory, also that of a standalone node
+    /// if it belongs to the backup, or else a new one.
     pub cluster: Option<ClusterFile>,
     /// The display name of the new node.
     pub node_name: &'a str,
@@ -90,9 +93,11 @@ pub enum RestoreError {
     Locked(#[from] LockError),
     #[error(transparent)]
     Backup(#[from] CatalogError),
+    /// `found` is nil for the backup of a standalone node, which does not name its cluster.
     #[error(
-        "the backup is of cluster {found}, and the cluster file of cluster {wanted}: give the file \
-         of its cluster, or none to make a new cluster of it"
+        "the backup is of {}, and the cluster file of cluster {wanted}: give the file of its cluster, or none \
+         to make a new cluster of it; a {CLUSTER_FILE} in the data directory counts as given",
+        origin(.found)
     )]
     Foreign { found: Uuid, wanted: Uuid },
     /// The data directory has another cluster file than the given one.
@@ -122,6 +127,14 @@ pub enum RestoreError {
     Store(#[from] StoreError),
 }
 
+fn origin(cluster: &Uuid) -> String {
+    if cluster.is_nil() {
+        format!("a standalone node with another {STANDALONE_CLUSTER_FILE}")
+    } else {
+        format!("cluster {cluster}")
+    }
+}
+
 /// Creates the data directory of a new node from a backup. The node has a new id, and is the first member of its
 /// cluster.
 ///
@@ -138,14 +151,14 @@ pub fn restore(
     }
     check_target(dir)?;
     let _lock = DataLock::take(dir)?;
-    let cluster = options.cluster_file(&manifest)?;
+    let given = options.given_file(&manifest)?;
     remove_interrupted(dir).map_err(failed(dir))?;
     check_room(dir, manifest.bytes())?;
     let staging = Staging::create(dir)?;
     staging.unpack(options, &manifest, progress)?;
-    let restored = staging.verify_and_convert(options, manifest, &cluster)?;
+    let (restored, file) = staging.verify_and_convert(options, manifest, given)?;
     set_archives_aside(dir, options.now)?;
-    staging.finish(&cluster.file, options.name)?;
+    staging.finish(&file, options.name)?;
     Ok(restored)
 }
 
@@ -235,12 +248,6 @@ fn remove_interrupted(data_dir: &Path) -> io::Result<()> {
     remove(&data_dir.join(RESTORING))
 }
 
-/// The cluster of the new node.
-struct Cluster {
-    file: ClusterFile,
-    new: bool,
-}
-
 impl RestoreOptions<'_> {
     /// Describes what an earlier restore with the same options created.
     fn inspect(&self, manifest: Manifest) -> Result<Restored, RestoreError> {
@@ -256,12 +263,14 @@ impl RestoreOptions<'_> {
         }
         let identity = local::backup::inspect(&store)?.identity;
         let records = digest::of_index(&store, &identity.digest_key)?.count.into();
-        let new_cluster = manifest.cluster != Some(found);
+        // Only a file that the restore has created may be shared.
+        let new_cluster = local::cluster::may_share_file(&store)?;
         remove(&self.data_dir.join(RESTORING)).map_err(failed(self.data_dir))?;
         Ok(Restored { manifest, node: identity.node, cluster: found, new_cluster, records })
     }
 
-    fn cluster_file(&self, manifest: &Manifest) -> Result<Cluster, RestoreError> {
+    /// The cluster file that the new node must have. The manifest shows most wrong ones before anything is unpacked.
+    fn given_file(&self, manifest: &Manifest) -> Result<Option<ClusterFile>, RestoreError> {
         let path = self.data_dir.join(CLUSTER_FILE);
         let own = path.exists().then(|| ClusterFile::load(&path)).transpose()?;
         if let (Some(own), Some(given)) = (&own, &self.cluster)
@@ -270,12 +279,9 @@ impl RestoreOptions<'_> {
             let (found, wanted) = (own.cluster(), given.cluster());
             return Err(RestoreError::OtherFile { path, found, wanted });
         }
-        let Some(file) = self.cluster.clone().or(own) else {
-            let file = ClusterFile::new(rand::random(), rand::random(), rand::random());
-            return Ok(Cluster { file, new: true });
-        };
+        let Some(file) = self.cluster.clone().or(own) else { return Ok(None) };
         match manifest.cluster.filter(|found| *found != file.cluster()) {
-            None => Ok(Cluster { file, new: false }),
+            None => Ok(Some(file)),
             Some(found) => Err(RestoreError::Foreign { found, wanted: file.cluster() }),
         }
     }
@@ -322,13 +328,34 @@ impl<'a> Staging<'a> {
         }
     }
 
+    /// The cluster file to keep, if any. That of a standalone node may be left from any earlier store, so it counts only if
+    /// it belongs to the backup.
+    fn kept_file(
+        &self,
+        store: &RocksStore,
+        given: Option<ClusterFile>,
+    ) -> Result<Option<ClusterFile>, RestoreError> {
+        if let Some(file) = given {
+            if access::relation(store, &file)? == Relation::Foreign {
+                let found = local::backup::inspect(store)?.identity.cluster.unwrap_or_default();
+                return Err(RestoreError::Foreign { found, wanted: file.cluster() });
+            }
+            return Ok(Some(file));
+        }
+        let path = self.dir.join(STANDALONE_CLUSTER_FILE);
+        let Some(file) = path.exists().then(|| ClusterFile::load(&path)).transpose()? else {
+            return Ok(None);
+        };
+        Ok((access::relation(store, &file)? == Relation::Own).then_some(file))
+    }
+
     /// Compares the store with the manifest, and turns it into that of a new node.
     fn verify_and_convert(
         &self,
         options: &RestoreOptions<'_>,
         manifest: Manifest,
-        cluster: &Cluster,
-    ) -> Result<Restored, RestoreError> {
+        given: Option<ClusterFile>,
+    ) -> Result<(Restored, ClusterFile), RestoreError> {
         let store = self.open_verified(options.name)?;
         let Identity { node, digest_key: key, .. } = local::backup::inspect(&store)?.identity;
         let root = digest::derive(&store, &key)?;
@@ -341,14 +368,24 @@ impl<'a> Staging<'a> {
                 records: manifest.records,
             });
         }
+        let kept = self.kept_file(&store, given)?;
+        let new_cluster = kept.is_none();
+        let file = kept
+            .unwrap_or_else(|| ClusterFile::new(rand::random(), rand::random(), rand::random()));
+        let cluster = file.cluster();
         // The log belongs to the node that made the backup.
         audit_log::retire(&store, &self.path, Some(node))?;
-        let id = cluster.file.cluster();
-        local::backup::convert_to_new_node(&store, id, cluster.new, options.now)?;
+        if !new_cluster {
+            access::keep_credentials(&store, cluster)?;
+        }
+        local::backup::convert_to_new_node(&store, cluster, new_cluster, options.now)?;
+        if new_cluster {
+            access::lock_out_edges(&store, &self.path, options.now)?;
+        }
         local::backup::set_must_revoke_tokens(&store, options.revoke_tokens)?;
         let node = add_member(&store, &self.path, options.node_name, options.now)?;
         let records = digest::of_index(&store, &key)?.count.into();
-        Ok(Restored { manifest, node, cluster: id, new_cluster: cluster.new, records })
+        Ok((Restored { manifest, node, cluster, new_cluster, records }, file))
     }
 
     /// Moves the store to its place. The cluster file is moved last, since a node does not start without it.

@@ -1,5 +1,6 @@
 //! Tests on backups of real nodes.
 
+mod access;
 mod bucket;
 mod damage;
 mod encrypted;

@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use std::{fs, io};
 
-use kvs_core::UnixMillis;
 use kvs_core::causes::with_causes;
+use kvs_core::{Format, UnixMillis};
 use kvs_storage::local;
 use kvs_storage::records::Source;
 use kvs_storage::store::{OpenError, RocksStore, StoreError, free_space};
@@ -15,8 +15,8 @@ use thiserror::Error;
 use tokio::sync::{Notify, SetOnce};
 use tokio_util::sync::CancellationToken;
 
-use super::storage::BackupStorage;
-use super::{BackupName, CatalogError, Progress, catalog, create};
+use super::storage::{BackupStorage, BackupStorageError};
+use super::{BackupName, CatalogError, Progress, archive, catalog, create};
 use crate::database::Database;
 
 const FOLDER: &str = "rollback";
@@ -139,20 +139,37 @@ fn unpack(
     folder: &Path,
     reserve: u64,
 ) -> Result<Source, UnpackError> {
-    let needed = catalog::read_manifest(storage, name)?.bytes();
     if storage.open(&name.archive()).is_err() && storage.open(&name.encrypted_archive()).is_ok() {
         return Err(UnpackError::Encrypted);
     }
+    let survey = |into: Option<&Path>| {
+        archive::survey(storage.open(&name.archive())?, into)
+            .map_err(|source| CatalogError::Damage { name: name.clone(), source })
+    };
+    let manifest = match catalog::read_manifest(storage, name) {
+        Err(CatalogError::BackupStorage(BackupStorageError::Absent { .. })) => None,
+        manifest => Some(manifest?),
+    };
+    let needed = match &manifest {
+        Some(manifest) => manifest.bytes(),
+        None => survey(None)?.files.iter().map(|file| file.size).sum(),
+    };
     let files = RocksStore::directory(folder);
     fs::create_dir_all(&files)?;
     let free = free_space(folder)?.saturating_sub(reserve);
     if needed > free {
         return Err(UnpackError::NoRoom { needed, free });
     }
-    let manifest = catalog::unpack(storage, name, Some(&files), &Progress::default())?;
+    let created = if manifest.is_some() {
+        UnixMillis(catalog::unpack(storage, name, Some(&files), &Progress::default())?.created)
+    } else {
+        survey(Some(&files))?;
+        name.time().unwrap_or_default()
+    };
     let store = RocksStore::open_copy(folder)?;
+    local::check_format(&store, Path::new(name.as_str()), Format::NEWEST)?;
     if local::cluster::is_partial(&store)? {
         return Err(UnpackError::Partial);
     }
-    Ok(Source::Backup(Arc::new(store), UnixMillis(manifest.created)))
+    Ok(Source::Backup(Arc::new(store), created))
 }

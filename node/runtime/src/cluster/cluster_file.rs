@@ -64,7 +64,12 @@ pub(super) fn find_or_create(
             Err(ClusterError::NothingToJoin { path })
         }
         (true, true) => {
-            let file = ClusterFile::new(rand::random(), rand::random(), rand::random());
+            // A node that was standalone keeps its secrets, and so its tokens.
+            let file = if own_file::path(settings, false).exists() {
+                own_file::load(settings, false)?
+            } else {
+                ClusterFile::new(rand::random(), rand::random(), rand::random())
+            };
             file.save(&path)?;
             local::cluster::allow_sharing_file(store)?;
             Ok(Some(Source::Local(file)))

@@ -31,9 +31,7 @@ pub(super) struct Download {
 }
 
 fn parse_name(text: &str) -> Result<BackupName, &'static str> {
-    BackupName::parse(text)
-        .or_else(|| BackupName::of_archive(text))
-        .ok_or("`kvs backup list` prints the names")
+    BackupName::of_any(text).ok_or("`kvs backup list` prints the names")
 }
 
 impl Download {

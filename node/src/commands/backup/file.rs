@@ -61,12 +61,10 @@ impl BackupFile {
     pub(in crate::commands) fn open(path: &str, key: &KeyOptions) -> Result<Self, Failure> {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
         let (folder, file) = split(path);
-        let name = BackupName::of_archive(file)
-            .or_else(|| BackupName::of_manifest(file))
-            .or_else(|| BackupName::parse(file));
-        let is_listed_name = name
-            .as_ref()
-            .is_some_and(|name| path == name.as_str() && !Path::new(&name.manifest()).exists());
+        let name = BackupName::of_any(file).or_else(|| BackupName::of_manifest(file));
+        let is_listed_name = name.as_ref().is_some_and(|name| {
+            path == name.as_str() && !name.files().iter().any(|file| Path::new(file).exists())
+        });
         let of_node = is_listed_name.then(|| target_of_local_node(&runtime)).flatten();
         let folder = of_node.unwrap_or_else(|| folder.to_owned());
         let target: BackupTarget =

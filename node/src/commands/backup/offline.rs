@@ -7,11 +7,12 @@ use clap::Args;
 use kvs_cli::{CommandResult, Failure, format, output, terminal};
 use kvs_client::ClusterFile;
 use kvs_core::causes::with_root_cause;
-use kvs_runtime::backup::{self, Progress, RestoreError, RestoreOptions, Restored};
+use kvs_runtime::backup::{self, Findings, Progress, RestoreError, RestoreOptions, Restored};
 use kvs_system::time::{Clock as _, SystemClock};
 use serde_json::json;
 
 use super::file::{BackupFile, KeyOptions};
+use super::report::Report;
 
 /// Check that a backup can be restored. This needs no running node.
 ///
@@ -41,6 +42,9 @@ pub(super) struct Verify {
 ///
 /// The new node is the first member of its cluster: start it before the others. These join with empty data directories,
 /// through `seed_nodes` and with the same cluster file, and copy the data.
+///
+/// The command prints which access and which settings it has brought back. Without the cluster file, all tokens, invitations
+/// of edges and enrolment files are invalid.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 For s3://…, set AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
@@ -60,7 +64,8 @@ pub(super) struct Restore {
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
 
-    /// Cluster file of the cluster that was backed up [default: create a new cluster]
+    /// Cluster file of the cluster that was backed up, or accounts.kvs of a standalone node [default: the one in DIR, or
+    /// create a new cluster]
     #[arg(long, value_name = "FILE")]
     cluster: Option<PathBuf>,
 
@@ -129,7 +134,17 @@ impl Restore {
         let progress = Progress::default();
         let restore = || backup::restore(&order, &progress);
         let restored = terminal::show_progress(|| progress.get(), restore)?;
-        if self.json { print_json(&restored) } else { self.print(&restored) }
+        let report = Report {
+            data_dir: &self.data_dir,
+            is_new_cluster: restored.new_cluster,
+            revokes_tokens: self.revoke_tokens,
+            findings: Findings::of(&self.data_dir, order.now)?,
+        };
+        if self.json {
+            return print_json(&restored, &report.lines());
+        }
+        self.print(&restored)?;
+        report.lines().into_iter().try_for_each(output::line)
     }
 
     fn print(&self, restored: &Restored) -> CommandResult {
@@ -147,33 +162,17 @@ impl Restore {
                 "{dir} belongs to root: if the node runs as another user, first run `chown -R USER: {dir}`"
             ))?;
         }
-        if restored.new_cluster {
-            return Ok(());
-        }
-        if self.revoke_tokens {
-            return output::line(format_args!(
-                "the node revokes all tokens at its first start with `auth_enabled`, and writes a new one to {dir}/root-token; users and edges that \
-                 were disabled or deleted since the backup are back, and those with a certificate, an external identity or \
-                 an invitation can log in: disable or delete them again"
-            ));
-        }
-        output::line(
-            "tokens that were revoked and users that were disabled or deleted since the backup are valid again: \
-             disable or delete them again, and run `kvs token rotate-key --revoke-old` once the node is ready, or \
-             repeat this command with --revoke-tokens before you start it; \
-             all clients then need new tokens, and so do edges that were invited after the backup; other edges \
-             log in again by themselves, but if \
-             `kvs edge list --release 0.2` shows any, which cannot, revoke single tokens instead",
-        )
+        Ok(())
     }
 }
 
-fn print_json(restored: &Restored) -> CommandResult {
+fn print_json(restored: &Restored, notes: &[String]) -> CommandResult {
     output::json(&json!({
         "node": restored.node,
         "cluster": restored.cluster,
         "new_cluster": restored.new_cluster,
         "records": restored.records,
         "backup": restored.manifest,
+        "notes": notes,
     }))
 }

@@ -199,7 +199,10 @@ impl Reload {
     }
 
     async fn reload(&mut self, node: &Node) {
-        if let Some(effective) = self.load() {
+        let apply_backups = |new: &Settings| {
+            node.backups().reconfigure(new).map_err(|error| with_root_cause(&error))
+        };
+        if let Some(effective) = self.load(apply_backups) {
             self.apply(&effective, node);
             if let Some(cluster) = node.cluster() {
                 cluster.set_join_only(self.settings().join_only).await;
@@ -210,7 +213,7 @@ impl Reload {
 
     /// Replaces all settings of a node that has not started.
     pub(super) fn replace_settings(&mut self) {
-        if let Some(effective) = self.load() {
+        if let Some(effective) = self.load(|_| Ok(())) {
             self.logging.set_level(effective.settings.log_level);
             self.peer_credentials = peer_credential_states(&effective.settings);
             self.peer_report = peer_report(&effective.settings);
@@ -218,8 +221,9 @@ impl Reload {
         }
     }
 
-    /// `None` if a file is invalid or was removed. A removed file may be about to be replaced.
-    fn load(&mut self) -> Option<Effective> {
+    /// `None` if a file is invalid or was removed, or `accept` refuses the settings. A removed file may be about to be
+    /// replaced.
+    fn load(&mut self, accept: impl FnOnce(&Settings) -> Result<(), String>) -> Option<Effective> {
         let before = std::mem::replace(&mut self.checked, configuration_states(&self.sources));
         if before != self.checked {
             // Each edit gets an answer in the log, even if the error is the same.
@@ -237,6 +241,7 @@ impl Reload {
             return None;
         }
         let loaded = self.sources.load().map_err(|error| with_root_cause(&error));
+        let loaded = loaded.and_then(|effective| accept(&effective.settings).map(|()| effective));
         if let Err(reason) = &loaded
             && self.configuration_report.fail(reason)
         {
@@ -252,14 +257,6 @@ impl Reload {
     /// next change.
     fn apply(&mut self, effective: &Effective, node: &Node) {
         let mut changes = kvs_config::diff(self.settings(), &effective.settings);
-        // TLS can only be turned on or off by a restart.
-        let switches_tls =
-            self.settings().tls.cert_file.is_some() != effective.settings.tls.cert_file.is_some();
-        if switches_tls {
-            changes
-                .need_restart
-                .extend(changes.reloaded.extract_if(.., |name| name.starts_with("tls.")));
-        }
         self.logging.set_level(effective.settings.log_level);
         tracing::info!(changed = changes.reloaded.join(", "), "reloaded the configuration");
         if !changes.need_restart.is_empty() {
@@ -270,23 +267,12 @@ impl Reload {
         changes.need_restart.retain(|name| *name != "fenced");
         self.configuration_report.need_restart = changes.need_restart;
         let (old, new) = (&mut self.effective.settings, &effective.settings);
-        old.log_level = new.log_level;
-        old.backup_schedule.clone_from(&new.backup_schedule);
-        node.backups().reschedule(new);
-        old.rate_limit = new.rate_limit;
-        old.rate_limit_window = new.rate_limit_window;
-        old.failed_login_limit = new.failed_login_limit;
-        node.rate_limiter().update(new);
-        old.join_only = new.join_only;
-        // Links that come with another `site` wait for the restart, as that setting does.
-        if old.site == new.site {
-            old.links.clone_from(&new.links);
-        }
-        if let Some(tls) = self.tls.as_ref().filter(|_| old.tls != new.tls) {
+        old.adopt(new, &changes.reloaded);
+        node.rate_limiter().update(old);
+        if let Some(tls) = &self.tls
+            && changes.reloaded.iter().any(|name| name.starts_with("tls."))
+        {
             tls.update(&new.tls);
-        }
-        if !switches_tls {
-            old.tls.clone_from(&new.tls);
         }
     }
 }

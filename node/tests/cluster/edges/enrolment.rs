@@ -28,6 +28,33 @@ fn device(hub: &Hub, number: u8, name: &str, file: &str) -> Home {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_hub_that_is_restored_without_its_cluster_file_admits_only_edges_that_are_invited_again()
+{
+    let mut hub = Hub::start("").await;
+    let (_, invited) = hub.shop("").await;
+    let file = create_for(&hub, 5);
+    let enrolled = start_edge(&device(&hub, 3, "shop-1", &file)).await;
+    let backup = back_up(&hub.home);
+    hub.process.kill();
+    hub.home.wipe();
+    crate::cluster::backups::restore(&backup, &hub.home, None);
+    (hub.process, hub.root) = (hub.home.start_ready().await, super::administrator(&hub.home));
+    hub.put("catalog/a", "2").await;
+
+    let new = device(&hub, 4, "shop-2", &file).start_ready().await;
+    until_error(&invited, "invite the edge again").await;
+    for device in [&enrolled, &new] {
+        until_error(device, "deleted or replaced").await;
+    }
+    assert_eq!(invited.text("catalog/a").await.unwrap(), "1");
+    assert!(hub.run("edge enrolment list").contains("expired"));
+    hub.invite("shop");
+    invited.wait_for_value("catalog/a", "2").await;
+    invited.put("state/a", "2").await;
+    until_value(&hub.root, "state/a", Some("2")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_file_enrols_only_free_names_of_its_pattern_and_only_within_its_limits() {
     let hub = Hub::start("").await;
     let file = create_for(&hub, 2);

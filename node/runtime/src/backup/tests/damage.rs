@@ -140,7 +140,7 @@ async fn a_truncated_backup_is_refused_and_listed_as_damaged() {
 }
 
 #[tokio::test]
-async fn a_damaged_manifest_is_refused_and_an_unfinished_backup_is_not_listed() {
+async fn a_damaged_manifest_is_refused_and_an_archive_without_one_is_listed() {
     let copied = Copied::new().await;
     let manifest = copied.home.path("backups").join(copied.name.manifest());
     flip(&manifest, 200);
@@ -148,7 +148,8 @@ async fn a_damaged_manifest_is_refused_and_an_unfinished_backup_is_not_listed() 
     assert!(find(&copied.home.storage()).unwrap()[0].view().damaged.is_some());
     std::fs::remove_file(manifest).unwrap();
     assert!(copied.refused().contains("there is no"));
-    assert!(find(&copied.home.storage()).unwrap().is_empty());
+    let alone = find(&copied.home.storage()).unwrap()[0].view();
+    assert_eq!((alone.created, alone.records, alone.damaged), (Some(NOW), None, None));
 }
 
 #[tokio::test]

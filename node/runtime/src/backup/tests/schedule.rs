@@ -84,6 +84,33 @@ async fn a_new_schedule_applies_from_then_on() {
 }
 
 #[tokio::test]
+async fn a_reloaded_schedule_comes_with_its_target_and_recipients_or_not_at_all() {
+    let home = Home::new();
+    let running = home.start_with(|settings| settings.backup_target = None);
+    let backups = running.node.backups();
+    let mut settings = home.settings("data");
+    settings.backup_schedule = Some("CRON_TZ=Europe/Helsinki 30 0 * * *".into());
+    settings.backup_recipients = vec![kvs_testing::age::RECIPIENT.into()];
+    let unusable = Settings { backup_target: Some("s3:/bucket".into()), ..settings.clone() };
+    backups.reconfigure(&unusable).unwrap_err();
+    assert_eq!(backups.status().schedule, None);
+
+    backups.reconfigure(&settings).unwrap();
+    let next = eventually("it is planned", || backups.status().next).await;
+    assert_eq!(next, NOW + 1_000_000);
+    home.clock.advance(Duration::from_secs(1_000));
+    let made = eventually("it is made", || backups.status().last_success).await;
+    assert!(home.files().contains(&format!("{}.tar.zst.age", made.name)), "{:?}", home.files());
+    assert!(!home.path("data/backups").exists());
+
+    std::fs::write(home.path("file"), "").unwrap();
+    settings.backup_target = Some(home.path("file").to_str().unwrap().to_owned());
+    backups.reconfigure(&settings).unwrap();
+    eventually("the new target is checked", || backups.has_unusable_target().then_some(())).await;
+    running.stop().await.unwrap();
+}
+
+#[tokio::test]
 async fn old_backups_are_deleted_except_for_the_newest_intact_one() {
     let home = Home::new();
     let running = home.start_with(|settings| {
@@ -138,6 +165,7 @@ async fn the_next_backup_removes_what_a_killed_one_left() {
     std::fs::create_dir_all(home.path("backups")).unwrap();
     let leave = |file: String| std::fs::write(home.path("backups").join(file), "half").unwrap();
     leave(half.archive());
+    leave(half.manifest());
     leave(format!(".{}.partial", half.archive()));
     leave(other.archive());
     leave(format!(".{}.partial", other.archive()));
@@ -153,14 +181,17 @@ async fn the_next_backup_removes_what_a_killed_one_left() {
 }
 
 #[tokio::test]
-async fn the_next_backup_keeps_a_recent_archive_whose_manifest_is_lost() {
+async fn retention_keeps_an_old_archive_without_a_manifest() {
     let home = Home::new();
     let running = home.start();
     let name = back_up(&running.node).await.name;
     std::fs::remove_file(home.path(&format!("backups/{name}.manifest.json"))).unwrap();
     home.clock.advance(Duration::from_secs(1));
+    let made_here = back_up(&running.node).await.name;
+    home.clock.advance(200 * HOUR);
     back_up(&running.node).await;
-    assert!(home.files().contains(&format!("{name}.tar.zst")), "{:?}", home.files());
+    let is_kept = |name| home.files().contains(&format!("{name}.tar.zst"));
+    assert!(is_kept(name) && !is_kept(made_here), "{:?}", home.files());
     running.stop().await.unwrap();
 }
 

@@ -63,7 +63,7 @@ impl<'a> AccountAdmin<'a> {
     }
 
     /// For changes that the node makes itself.
-    pub(super) fn for_node(node: &'a Arc<Node>) -> Self {
+    pub(crate) fn for_node(node: &'a Arc<Node>) -> Self {
         let scopes = ScopeSet::everything();
         Self { node, scopes, user: None, groups: Vec::new(), subject: Subject::Node }
     }

@@ -26,7 +26,7 @@ const CHUNK_BYTES: u64 = 256 << 10;
 pub(crate) async fn list(call: Call) -> HandlerResult {
     call.query.finish()?;
     let found = run_blocking(&call.node, Backups::find).await?;
-    let target = call.node.backups().storage().to_string();
+    let target = call.node.backups().status().target;
     json(&BackupList { target, backups: found.iter().map(Found::view).collect() })
 }
 
@@ -58,8 +58,7 @@ pub(crate) fn describe_create(operation: Description) -> Description {
 pub(crate) async fn download(call: Call, name: String) -> HandlerResult {
     call.query.finish()?;
     let unknown = || Error::NoBackup(name.clone());
-    let backup =
-        BackupName::parse(&name).or_else(|| BackupName::of_archive(&name)).ok_or_else(unknown)?;
+    let backup = BackupName::of_any(&name).ok_or_else(unknown)?;
     let plain = backup.archive();
     let (archive, Stored { file, size }) =
         run_blocking(&call.node, move |backups| backups.open_archive(&backup))
@@ -97,7 +96,7 @@ pub(crate) fn describe_download(operation: Description) -> Description {
 pub(crate) async fn delete(call: Call, name: String) -> HandlerResult {
     call.query.finish()?;
     let unknown = || Error::NoBackup(name.clone());
-    let backup = BackupName::parse(&name).ok_or_else(unknown)?;
+    let backup = BackupName::of_any(&name).ok_or_else(unknown)?;
     if call.node.backups().is_making(&backup) {
         return Err(BeginError::Busy(backup).into());
     }

@@ -1,0 +1,134 @@
+//! Which access and which settings a restore has brought back, and which not.
+
+use std::path::Path;
+
+use kvs_runtime::backup::Findings;
+use kvs_runtime::cluster::STANDALONE_CLUSTER_FILE;
+use kvs_runtime::node::edge::load_invitation;
+
+/// More names of edges are only counted.
+const MAX_NAMES: usize = 10;
+
+const RESTORED: &str = "as they were in the backup: users, groups, scopes, modes, quotas, schemas, retention rules, \
+    deployments, the prefixes of edges, and all values, even those that were erased since";
+const NOT_RESTORED: &str = "not in a backup: the configuration file and the files that it names, read-only mode, and the \
+    other members and sites; check the node's settings, such as those for authentication, TLS and backups";
+const USERS: &str = "users that were disabled or deleted since the backup are back, as are scopes that were removed, \
+    and those with a certificate or an external identity can log in: end that access again";
+const OTHER_SECRET: &str = "the cluster file lacks the secret that the cluster had at the time of the backup, so it cannot \
+    use its later signing keys: if the file is older than the backup, replace it by the present one, since its secret \
+    was dropped; otherwise run `kvs token rotate-key` once the node is ready";
+
+pub(super) struct Report<'a> {
+    pub(super) data_dir: &'a Path,
+    pub(super) is_new_cluster: bool,
+    pub(super) revokes_tokens: bool,
+    pub(super) findings: Findings,
+}
+
+impl Report<'_> {
+    pub(super) fn lines(&self) -> Vec<String> {
+        let always =
+            [RESTORED.to_owned(), NOT_RESTORED.to_owned(), USERS.to_owned(), self.tokens()];
+        let other_secret = self.findings.has_other_secret.then(|| OTHER_SECRET.to_owned());
+        let others = [self.edges(), self.own_invitation(), self.unused_file(), other_secret];
+        always.into_iter().chain(others.into_iter().flatten()).collect()
+    }
+
+    fn tokens(&self) -> String {
+        let dir = self.data_dir.display();
+        if self.revokes_tokens {
+            format!(
+                "the node revokes all tokens at its first start with `auth_enabled`, and writes a new one to {dir}/root-token"
+            )
+        } else if self.is_new_cluster {
+            "without the cluster file of the backup, all earlier tokens are invalid: create the first one with `kvs \
+             token create --root --local CONFIG` once the node is ready"
+                .to_owned()
+        } else {
+            "tokens stay valid, and so do those that were revoked since the backup: run `kvs token rotate-key \
+             --revoke-old` once the node is ready, or repeat this command with --revoke-tokens before you start it; all \
+             clients then need new tokens"
+                .to_owned()
+        }
+    }
+
+    fn edges(&self) -> Option<String> {
+        let all = &self.findings.edges;
+        let mut names = all.get(..MAX_NAMES).unwrap_or(all).join(", ");
+        if all.len() > MAX_NAMES {
+            names = format!("{names} and {} more", all.len() - MAX_NAMES);
+        }
+        let consequence = if self.is_new_cluster {
+            "are locked out, since their invitations and files are invalid: delete the users of those that you had \
+             locked out since the backup, and run `kvs edge invite NAME` or `kvs edge enrolment create` for the others"
+        } else {
+            "can log in, even if they were locked out since the backup and all tokens are revoked: disable or delete \
+             those again before devices can reach the node; revoking all tokens locks out only edges that were \
+             invited after the backup, and those that `kvs edge list --release 0.2` shows"
+        };
+        (!all.is_empty())
+            .then(|| format!("the edges and enrolments of the backup ({names}) {consequence}"))
+    }
+
+    /// The invitation that `kvs edge join` has left in the directory must be that of the restored edge.
+    fn own_invitation(&self) -> Option<String> {
+        let path = self.data_dir.join("edge.json");
+        let (found, path) = (load_invitation(&path).ok(), path.display());
+        match (&self.findings.own_edge, found) {
+            (Some(name), None) => Some(format!(
+                "the backup is of the edge {name}, but lacks its invitation: unless `edge_file` names a copy of that, run \
+                 `kvs edge join` with the output of `kvs edge invite {name}`"
+            )),
+            (Some(name), Some(other)) if !other.is_unnamed() && other.name != *name => {
+                Some(format!(
+                    "the backup is of the edge {name}, and {path} is the invitation of {}: check that this is the right \
+                 backup before you start the node",
+                    other.name
+                ))
+            }
+            (None, Some(_)) => Some(format!(
+                "{path} is the invitation of an edge, and the backup is of no edge: check that this is the right backup \
+                 before you start the node"
+            )),
+            _ => None,
+        }
+    }
+
+    fn unused_file(&self) -> Option<String> {
+        let path = self.data_dir.join(STANDALONE_CLUSTER_FILE);
+        self.findings.has_unused_file.then(|| {
+            format!("{} belongs to another store than the backup, and is not used", path.display())
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn findings() -> Findings {
+        let edges = Vec::new();
+        Findings { edges, own_edge: None, has_other_secret: false, has_unused_file: false }
+    }
+
+    fn text(data_dir: &Path, is_new_cluster: bool, findings: Findings) -> String {
+        Report { data_dir, is_new_cluster, revokes_tokens: false, findings }.lines().join("\n")
+    }
+
+    #[test]
+    fn edges_are_named_with_their_access_and_a_fleet_is_counted() {
+        let (dir, edges) = (Path::new("absent"), || (1..=12).map(|at| format!("e{at}")).collect());
+        assert!(!text(dir, true, findings()).contains("enrolments"));
+        let apart = text(dir, true, Findings { edges: edges(), ..findings() });
+        assert!(apart.contains("e9, e10 and 2 more) are locked out"), "{apart}");
+        let same = text(dir, false, Findings { edges: edges(), ..findings() });
+        assert!(same.contains("2 more) can log in"), "{same}");
+    }
+
+    #[test]
+    fn an_edge_learns_that_its_invitation_is_missing() {
+        let edge = Findings { own_edge: Some("shop".into()), ..findings() };
+        assert!(text(Path::new("absent"), false, edge).contains("`kvs edge invite shop`"));
+    }
+}
