@@ -121,12 +121,18 @@ test-system: ## run the tests that need root or a server: partitions, full disks
 	@e2e/kubernetes/docker-test
 	@e2e/interop/readers/run --quick
 	@source scripts/lib.bash; use_sops; use_helm4; use_kubectl; program=$$(scripts/released-program); \
-	  KVS_RELEASED=$$program e2e/interop/with-s3 moto $(TEST) --no-fail-fast --tests -- --ignored --skip release_0_2 --skip release_0_3
+	  KVS_RELEASED=$$program e2e/interop/with-s3 moto $(TEST) --no-fail-fast --tests -- --ignored --skip release_0_2 --skip release_0_3 --skip memory_limit:: --skip slow_test
 
 test-older: ## test with nodes, hubs and edges of releases 0.2 and 0.3
 	@scripts/setup system
 	@source scripts/lib.bash; use_sops; second=$$(scripts/released-program 0.2); third=$$(scripts/released-program 0.3); \
 	  KVS_RELEASED_0_2=$$second KVS_RELEASED_0_3=$$third $(TEST) --test processes -- --ignored release_0_2 release_0_3
+
+test-memory: setup ## send 200 of the largest batches at once to a node in a control group of 256 MiB
+	@$(TEST) --test processes -- --ignored --nocapture memory_limit::
+
+test-slow: setup ## run the tests that wait for a long timeout
+	@$(TEST) --test processes -- --ignored slow_test
 
 test-linking: setup ## link the node statically with GNU ld, and with only one allocator
 	@e2e/interop/gnu-ld

@@ -6,7 +6,7 @@
 //! | `write` | the one path by which values change: permissions, schemas, the session's context, retries |
 //! | `scopes`, `key_access`, `denial`, `explain` | decide and explain what a caller may do, and record refusals in the audit log |
 //! | `acks`, `session`, `rate_limit` | wait for other nodes, and keep what a client knows and how much it has asked for |
-//! | `room` | keeps responses within the memory that they share |
+//! | `room` | keeps requests and responses within the memory that they share |
 //! | `values`, `metadata`, `history`, `erasure`, `rules`, `schemas` | read and change single records |
 //! | `transfer`, `delete`, `rollback`, `import`, `merge` | work on many keys: copies and moves, deletes, rollbacks, files, other stores |
 //! | `deployment` | writes, lists and reverts deployments, and reports their delivery |
@@ -68,6 +68,8 @@ pub struct Context {
     pub caller: Caller,
     pub client: ClientAddress,
     pub(crate) session: SessionState,
+    /// The memory for a large body of the request, and for what is made of it.
+    pub(crate) body_room: Option<Room>,
 }
 
 impl Context {
@@ -77,6 +79,7 @@ impl Context {
 
     /// The memory for a response of up to `limits.answer_size`.
     pub(crate) fn room(&self) -> Room {
+        debug_assert!(self.body_room.is_none(), "the request could wait for its own memory");
         Room::new(
             self.database(),
             self.caller.subject(),

@@ -54,6 +54,8 @@ pub use self::disk_monitor::DiskState;
 pub use self::lifecycle::Lifecycle;
 pub use self::open::{Opened, StartDatabaseError};
 pub use self::pools::Pools;
+#[doc(hidden)]
+pub use self::pools::WAITING_UPLOADS;
 pub use self::read::ReadError;
 pub(crate) use self::tasks::purge_without_cluster;
 

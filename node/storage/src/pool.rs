@@ -163,6 +163,18 @@ impl Lease {
         true
     }
 
+    /// Whether its user holds the most, and keeps a request waiting: one of another user, or a much smaller one.
+    #[doc(hidden)]
+    pub fn is_in_the_way(&self) -> bool {
+        let state = self.pool.lock();
+        let held = state.held_by(self.user);
+        let is_kept_waiting = |(&(total, _), &user): (&Rank, &Subject)| {
+            user != self.user || total - held <= self.amount / 2
+        };
+        state.queue.iter().any(is_kept_waiting)
+            && state.users.values().all(|holder| holder.held <= held)
+    }
+
     pub fn shrink_to(&mut self, amount: usize) {
         let less = self.amount.saturating_sub(amount);
         if less > 0 {

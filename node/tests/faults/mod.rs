@@ -19,6 +19,7 @@ mod lost_files;
 mod lost_write;
 mod many_streams;
 mod matrix;
+mod memory_limit;
 mod open_files;
 mod power;
 mod sealed_log;

@@ -23,4 +23,5 @@ mod shares;
 mod sign_in;
 mod tokens;
 mod transfer;
+mod uploads;
 mod watchers;

@@ -98,6 +98,11 @@ impl Call {
         self.shared.address.get().copied().unwrap_or(configured)
     }
 
+    /// Gives up the body and its memory. Call it before a long wait, and before the response takes its own room.
+    pub(crate) fn release_body(&mut self) {
+        (self.body, self.context.body_room) = (Bytes::new(), None);
+    }
+
     /// Whether the header `Accept` names a media type.
     pub fn accepts(&self, media_type: &str) -> Result<bool, Problem> {
         let accept = self.header("accept")?.unwrap_or_default();

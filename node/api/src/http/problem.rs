@@ -19,6 +19,7 @@ use thiserror::Error;
 use super::request::rate_limit;
 use super::routes::consul::ConsulError;
 use crate::operations::deployment::holds::Held;
+use crate::operations::room::SMALL_RESPONSE;
 use crate::operations::{Denial, Error, NotForgotten};
 
 /// Why a request fails: in its operation, or for a reason that only a route knows.
@@ -273,11 +274,14 @@ impl Problem {
             Self::Operation(Error::Absent(absence)) => absence_view(*absence),
             _ => (None, None),
         };
+        // It can quote the request, and must stay a response that needs no room.
+        let mut detail = self.to_string();
+        detail.truncate(detail.floor_char_boundary(SMALL_RESPONSE / 2));
         ProblemView {
             kind: self.code().kind().to_owned(),
             title: title.to_owned(),
             status: self.status().as_u16(),
-            detail: self.to_string(),
+            detail,
             request_id,
             absence,
             since,

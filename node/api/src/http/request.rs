@@ -4,7 +4,7 @@
 
 pub(super) mod audit_context;
 pub(super) mod auth;
-mod body;
+pub(super) mod body;
 mod checks;
 pub(super) mod client_address;
 pub(super) mod csrf;
@@ -85,7 +85,7 @@ async fn handle(app: App, head: Parts, body: &mut Body, exchange: &mut Exchange)
     } else {
         Doubt::default()
     };
-    let body = body::read_in_time(request.route.body, &app.node, &caller, body).await?;
+    let (body, body_room) = body::read(&app, request.route, &caller, head.version, body).await?;
     let query = Query::parse(head.uri.query().unwrap_or_default())?;
     // A write must win against everything that its client has seen.
     if !head.method.is_safe() {
@@ -94,8 +94,8 @@ async fn handle(app: App, head: Parts, body: &mut Body, exchange: &mut Exchange)
     let is_strict = strict::is_preferred(&head.headers);
     let has_weak_tag = condition::has_weak_tag(&head.headers);
     let App { node, shared, transport, .. } = app;
-    let context =
-        Context { node, caller, client: transport.client(), session: session.state.clone() };
+    let (client, session) = (transport.client(), session.state.clone());
+    let context = Context { node, caller, client, session, body_room };
     let call = Call { context, query, headers: head.headers, body, shared };
     match target.call(call).await {
         Ok(response) if is_strict => strict::check(response),

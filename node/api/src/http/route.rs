@@ -24,6 +24,8 @@ pub struct Route {
     sub_resource: &'static str,
     pub access: Access,
     pub body: BodyRule,
+    /// Whether the body is stored as it is, which takes less memory than parsing it.
+    pub(crate) stores_body: bool,
     /// Whether the route of a prefix does not exist for the root.
     pub(crate) refuses_root: bool,
     /// Adds the summary, parameters, bodies and responses to the OpenAPI document.
@@ -147,6 +149,7 @@ impl Route {
             sub_resource: sub_resource(path, &endpoint),
             access: Access::Admin(Right::UpdateCluster),
             body: BodyRule::Ignored,
+            stores_body: false,
             refuses_root: false,
             describe: std::convert::identity,
         }
@@ -160,6 +163,11 @@ impl Route {
     pub(crate) const fn body(mut self, body: BodyRule) -> Self {
         self.body = body;
         self
+    }
+
+    pub(crate) const fn stored_body(mut self) -> Self {
+        self.stores_body = true;
+        self.body(BodyRule::Value)
     }
 
     pub(crate) const fn without_root(mut self) -> Self {

@@ -169,7 +169,7 @@ pub enum Error {
     #[error("the write queue is full; try again in a moment")]
     QueueFull,
     #[error(
-        "this node has no memory left for another large response to this user; try again in a moment"
+        "this node has no memory left for another large request or response of this user; try again in a moment"
     )]
     ResponsesFull,
     #[error("this would exceed a quota: {0}")]

@@ -1,4 +1,5 @@
-//! Keeps all large responses of a node within one budget of memory, until their clients have received them.
+//! Keeps all large responses of a node within one budget of memory, until their clients have received them. Large bodies of
+//! requests [reserve](Room::reserve) a part of the same budget.
 //!
 //! The size of a response is known only once it is built. So it takes its room while it grows. If there is none, it is
 //! discarded, and built again after a wait, during which it holds nothing. Shorter pages would need no wait, but a script
@@ -24,7 +25,7 @@ const MODEST_RESPONSE: usize = 256 << 10;
 /// Clients give up after 30 seconds, and should still have time for another node.
 const LONGEST_WAIT: Duration = Duration::from_secs(20);
 
-/// The memory of one response. Clones are the same room.
+/// The memory of one response, or of the body of one request. Clones are the same room.
 #[derive(Clone, Debug)]
 pub(crate) struct Room {
     space: Arc<Mutex<Space>>,
@@ -102,7 +103,12 @@ impl Room {
         } else {
             self.expected
         };
-        let wanted = working_size(expected.max(used + used / 4));
+        self.reserve(expected.max(used + used / 4)).await
+    }
+
+    /// Waits for the room for so many bytes. The request must hold no other room meanwhile.
+    pub(crate) async fn reserve(&self, bytes: usize) -> Result<(), Error> {
+        let wanted = working_size(bytes);
         loop {
             // Boxed: it would otherwise enlarge the future of every read.
             if let Some(lease) =
@@ -115,6 +121,20 @@ impl Room {
                 return Err(Error::ResponsesFull);
             }
         }
+    }
+
+    /// Gives up what was reserved beyond the room for so many bytes.
+    pub(crate) fn fit(&self, bytes: usize) {
+        self.lock().lease.shrink_to(working_size(bytes));
+    }
+
+    /// Fails if the room should be given up for requests that wait.
+    pub(crate) fn check_not_in_the_way(&self) -> Result<(), Error> {
+        if !self.lock().lease.is_in_the_way() {
+            return Ok(());
+        }
+        self.pool.note_refusal();
+        Err(Error::ResponsesFull)
     }
 
     /// Keeps room for a body until the connection has sent it.

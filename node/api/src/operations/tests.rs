@@ -30,7 +30,13 @@ enum Overwrite {
 
 fn context(node: &Arc<Node>) -> Context {
     let (caller, client) = (Caller::local_admin(), ClientAddress::default());
-    Context { node: node.clone(), caller, client, session: SessionState::default() }
+    Context {
+        node: node.clone(),
+        caller,
+        client,
+        session: SessionState::default(),
+        body_room: None,
+    }
 }
 
 fn body(text: &'static str) -> Body {

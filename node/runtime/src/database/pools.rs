@@ -12,13 +12,19 @@ use super::readers::THREADS_PER_CORE;
 const LARGEST_RESPONSES: usize = 6;
 /// Responses take at most the node's limit divided by this.
 const LIMIT_PER_RESPONSES: u64 = 8;
+/// The capacity of [`Pools::waiting_uploads`].
+#[doc(hidden)]
+pub const WAITING_UPLOADS: u16 = 64;
 
 #[derive(Debug)]
 pub struct Pools {
     /// In bytes.
     pub write_queue: Pool,
-    /// In bytes.
+    /// In bytes. Large bodies of requests count too.
     pub responses: Pool,
+    /// Requests over HTTP/2 that wait for memory. Their connection keeps the beginning of their bodies meanwhile.
+    #[doc(hidden)]
+    pub waiting_uploads: Pool,
     /// Streams of changes and long polls.
     pub streams: Pool,
     pub blocking_queries: Pool,
@@ -41,7 +47,7 @@ impl Pools {
         let shared = |capacity, share| {
             Pool::new(capacity, if settings.auth_enabled { share } else { capacity })
         };
-        let bytes = |capacity: usize| shared(capacity, capacity - capacity / 4);
+        let most = |capacity: usize| shared(capacity, capacity - capacity / 4);
         let connections = |capacity: usize| {
             let possible = capacity.min(OpenFiles::current().clients());
             shared(capacity, possible - possible / 10)
@@ -49,8 +55,9 @@ impl Pools {
         let cores = available_parallelism().map_or(1, usize::from);
         let (half, threads) = (cores.div_ceil(2), cores * THREADS_PER_CORE);
         Self {
-            write_queue: bytes(settings.queue_size.as_len()),
-            responses: bytes(response_bytes(settings, kvs_system::memory::limit())),
+            write_queue: most(settings.queue_size.as_len()),
+            responses: most(response_bytes(settings, kvs_system::memory::limit())),
+            waiting_uploads: most(WAITING_UPLOADS.into()),
             streams: connections(settings.limits.streams_total),
             blocking_queries: connections(settings.limits.blocking_queries),
             watcher_reads: shared(8, 4),

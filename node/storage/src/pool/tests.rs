@@ -59,6 +59,19 @@ fn a_small_request_passes_a_large_one_unless_its_user_holds_more() {
     assert!(pool.take(user(3), 1).now_or_never().is_some());
 }
 
+#[test]
+fn only_the_largest_holder_is_in_the_way_and_not_of_its_own_equal_requests() {
+    let pool = Pool::new(10, 10);
+    let [large, small] =
+        [(1, 8), (2, 2)].map(|(number, amount)| pool.try_take(user(number), amount).unwrap());
+    let _equal = queued(&pool, 1, 8);
+    assert!(!large.is_in_the_way() && !small.is_in_the_way());
+    for (number, amount) in [(1, 4), (3, 10)] {
+        let _waiting = queued(&pool, number, amount);
+        assert!(large.is_in_the_way() && !small.is_in_the_way());
+    }
+}
+
 proptest! {
     #[test]
     fn no_order_of_requests_and_cancellations_loses_or_exceeds_anything(

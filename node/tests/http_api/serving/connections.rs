@@ -315,3 +315,26 @@ async fn idle_connections_do_not_delay_a_drain() {
     // A connection that was not accepted yet is reset.
     let _ended = silent.read_to_end(&mut rest).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn uploads_that_wait_for_memory_do_not_stall_their_http_2_connection() {
+    let served = serve_with(|_settings| {}).await;
+    let pools = served.node.database().pools();
+    let (pool, places) = (pools.responses.clone(), pools.waiting_uploads.capacity());
+    let all = pool.try_take(kvs_core::audit::Subject::Node, usize::MAX).unwrap();
+    let client = reqwest::Client::builder().http2_prior_knowledge().build().unwrap();
+    let put = async |bytes: usize| {
+        let request = client.put(served.url("/kv/a")).header("content-type", "text/plain");
+        request.body(vec![b'x'; bytes]).send().await.unwrap().status().as_u16()
+    };
+    assert_eq!(put(1).await, 201);
+    let meanwhile = async {
+        crate::wait::until("all places are taken", async || pool.waiting() == places).await;
+        assert_eq!([put(300_000).await, put(60_000).await], [503, 200]);
+        drop(all);
+    };
+    let uploads = futures_util::future::join_all((0..places).map(|_| put(300_000)));
+    assert_eq!(tokio::join!(uploads, meanwhile).0, vec![200; places]);
+    drop(client);
+    served.stop().await;
+}

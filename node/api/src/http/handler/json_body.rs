@@ -8,12 +8,16 @@ use kvs_core::json;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Deserialize, DeserializeOwned, Deserializer, MapAccess, Visitor};
 
+use crate::http::request::body::SMALL_BODY;
 use crate::http::{Call, Problem};
 use crate::operations::Error;
 
 pub(crate) const MERGE_PATCH: &str = "application/merge-patch+json";
 /// The content type that curl sends by default.
 const FORM: &str = "application/x-www-form-urlencoded";
+
+/// The most values that are parsed. Each takes up to a hundred times the bytes of its text, and no valid request has so many.
+const MAX_VALUES: usize = 100_000;
 
 /// Whether a client has probably not set the content type. The body is then taken for JSON.
 pub(crate) fn is_form(content_type: &str) -> bool {
@@ -65,6 +69,7 @@ pub(crate) fn read_patch<T: DeserializeOwned>(call: &Call) -> Result<T, Problem>
 
 fn parse<T: DeserializeOwned>(call: &Call) -> Result<T, Problem> {
     json::check(&call.body, call.database().settings().limits.json_depth)?;
+    check_values(&call.body)?;
     let Object(body) = serde_json::from_slice(&call.body).map_err(|error| {
         let named = wrong_member::<T>(&call.body);
         Error::Content(named.unwrap_or(format!("the body is invalid: {error}")))
@@ -72,8 +77,19 @@ fn parse<T: DeserializeOwned>(call: &Call) -> Result<T, Problem> {
     Ok(body)
 }
 
-/// The first member that is invalid by itself, and why.
+/// Refuses a text that would take much more memory than its length once it is parsed.
+pub(crate) fn check_values(text: &[u8]) -> Result<(), Error> {
+    if text.len() > MAX_VALUES && json::count_values(text) > MAX_VALUES {
+        return Err(Error::Content(format!("the body has more than {MAX_VALUES} JSON values")));
+    }
+    Ok(())
+}
+
+/// The first member that is invalid by itself, and why. For a large body, finding it would take too much memory.
 fn wrong_member<T: DeserializeOwned>(body: &[u8]) -> Option<String> {
+    if body.len() > SMALL_BODY {
+        return None;
+    }
     let members: serde_json::Map<String, serde_json::Value> = serde_json::from_slice(body).ok()?;
     members.into_iter().find_map(|(name, value)| {
         let alone = serde_json::Value::from_iter([(name.clone(), value)]);

@@ -1,56 +1,177 @@
-//! Reads the body of a request within the limits of size and time.
+//! Reads the body of a request within the limits of size, time and memory.
+//!
+//! A large body waits for all of its [room](Room) before it is read. If it took the room as it arrives, many half-received
+//! bodies could wait for each other. In return, a slow one must give way to the requests that it keeps waiting.
+
+use std::time::Duration;
 
 use axum::body::{Body, HttpBody as _};
 use bytes::{Bytes, BytesMut};
+use http::Version;
 use http_body_util::BodyExt as _;
+use kvs_core::Right;
 use kvs_edge::message::transfer_time;
-use kvs_runtime::node::Node;
+use kvs_runtime::database::{Database, WAITING_UPLOADS};
 use kvs_storage::caller::Caller;
+use tokio::time::timeout;
 
-use crate::http::{BodyRule, Problem};
-use crate::operations::Error;
+use crate::http::{Access, App, BodyRule, Problem, Route};
+use crate::operations::room::{Room, SMALL_RESPONSE};
+use crate::operations::{Error, scopes};
 
-/// Reads the body, unless the route ignores it.
-pub(super) async fn read_in_time(
-    rule: BodyRule,
-    node: &Node,
+/// Bodies up to this size need no room, and never wait.
+pub(crate) const SMALL_BODY: usize = SMALL_RESPONSE;
+/// The bytes of a body that an HTTP/2 client may send ahead of their reader. With 100 ms for a round trip, that allows 2.5 MB/s.
+pub(crate) const STREAM_WINDOW: u32 = 256 << 10;
+/// The same for a connection. The bodies that wait cannot use it up, which would stall those that are being read.
+pub(crate) const CONNECTION_WINDOW: u32 = (WAITING_UPLOADS as u32 + 4) * STREAM_WINDOW;
+/// JSON that is parsed takes so many times the room of a body that is stored as it is.
+const PARSED_COPIES: usize = 8;
+/// A body is slow if less than one of its [`PACE_PARTS`] arrives in this time.
+const PACE_INTERVAL: Duration = Duration::from_secs(2);
+/// Any other body is complete in half of the time for which a request waits for room.
+const PACE_PARTS: usize = 5;
+
+/// Reads the body, unless the route ignores it. Also returns the room of a large one.
+pub(super) async fn read(
+    app: &App,
+    route: &Route,
     caller: &Caller,
+    version: Version,
     body: &mut Body,
-) -> Result<Bytes, Problem> {
-    let settings = node.database().settings();
-    let (what, limit) = match rule {
+) -> Result<(Bytes, Option<Room>), Problem> {
+    let (database, is_stream) = (app.node.database(), version >= Version::HTTP_2);
+    let limits = &database.settings().limits;
+    let (what, limit) = match route.body {
         // Most requests end here, without the cost of a timer.
-        BodyRule::Ignored => return Ok(Bytes::new()),
-        BodyRule::Value => ("value", settings.limits.value_size.as_len()),
-        BodyRule::Batch => ("batch", settings.limits.batch_size.as_len()),
-        BodyRule::File => ("file", settings.limits.value_size.as_len()),
+        BodyRule::Ignored => {
+            if is_stream && !body.is_end_stream() {
+                // The connection would keep it for as long as a poll waits.
+                app.lingering().discard_in_background(&app.node, std::mem::take(body));
+            }
+            return Ok((Bytes::new(), None));
+        }
+        BodyRule::Value => ("value", limits.value_size.as_len()),
+        BodyRule::Batch => ("batch", limits.batch_size.as_len()),
+        BodyRule::File => ("file", limits.value_size.as_len()),
     };
-    let mut timeout = settings.limits.request_timeout.into();
-    if rule == BodyRule::Batch
-        && caller.user().is_some_and(|user| node.database().edges().is_edge(user))
-    {
-        timeout += transfer_time(body.size_hint().lower());
+    let length = body.size_hint().exact().map(|it| usize::try_from(it).unwrap_or(usize::MAX));
+    let mut upload = Upload { body, what, limit, length, received: BodyBuffer::default() };
+    upload.check_size(length.unwrap_or(0))?;
+    let mut time = limits.request_timeout.into();
+    if route.body == BodyRule::Batch && is_edge(database, caller) {
+        time += transfer_time(length.unwrap_or(0) as u64);
     }
-    let body = tokio::time::timeout(timeout, read_body(what, limit, body));
-    body.await.map_err(|_elapsed| Problem::TooSlow(timeout))?
+    let too_slow = move |_elapsed| Problem::TooSlow(time);
+    // A body without a length may turn out to be small.
+    let may_be_small = route.body != BodyRule::File && length.is_none_or(|it| it <= SMALL_BODY);
+    if may_be_small && timeout(time, upload.read_up_to(SMALL_BODY)).await.map_err(too_slow)?? {
+        return Ok((upload.received.into_bytes(), None));
+    }
+    // Boxed: this would otherwise enlarge the future of every request.
+    Box::pin(async move {
+        check_may_upload(database, route, caller)?;
+        let cost = |length| cost(database, route, length);
+        let room = reserve(database, caller, is_stream, cost(upload.expected())).await?;
+        timeout(time, upload.read_rest(&room)).await.map_err(too_slow)??;
+        room.fit(cost(upload.received.len()));
+        Ok((upload.received.into_bytes(), Some(room)))
+    })
+    .await
 }
 
-async fn read_body(what: &'static str, limit: usize, body: &mut Body) -> Result<Bytes, Problem> {
-    let too_large = || Error::TooLarge { what, limit }.into();
-    if body.size_hint().lower() > limit as u64 {
-        return Err(too_large());
+fn is_edge(database: &Database, caller: &Caller) -> bool {
+    caller.user().is_some_and(|user| database.edges().is_edge(user))
+}
+
+/// Where the handler checks each item, a caller to whom it would deny all of them gets no room.
+fn check_may_upload(database: &Database, route: &Route, caller: &Caller) -> Result<(), Error> {
+    let may = |right| caller.denied_everywhere(right).is_none();
+    if route.access != Access::EachItem
+        || may(Right::Read)
+        || may(Right::Delete)
+        || is_edge(database, caller)
+    {
+        return Ok(());
     }
-    let mut received = BodyBuffer::default();
-    while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|_error| Problem::IncompleteBody)?;
-        if let Ok(data) = frame.into_data() {
-            received.push(data);
+    Ok(scopes::check_rights(caller, &[Right::Write])?)
+}
+
+/// The bytes for which a body of this length needs room.
+fn cost(database: &Database, route: &Route, length: usize) -> usize {
+    match route.body {
+        // Even a short file can expand to the largest response.
+        BodyRule::File => length.max(database.settings().limits.answer_size.as_len()),
+        BodyRule::Value if !route.stores_body => length.saturating_mul(PARSED_COPIES),
+        // The number of items in a batch is limited, so nearly all of a large one are values.
+        BodyRule::Value | BodyRule::Batch | BodyRule::Ignored => length,
+    }
+}
+
+async fn reserve(
+    database: &Database,
+    caller: &Caller,
+    is_stream: bool,
+    bytes: usize,
+) -> Result<Room, Error> {
+    let room = Room::new(database, caller.subject(), 0);
+    if room.take(bytes) {
+        return Ok(room);
+    }
+    let pools = database.pools();
+    let place = pools.waiting_uploads.try_take(caller.subject(), usize::from(is_stream));
+    if place.is_none() {
+        pools.responses.note_refusal();
+        return Err(Error::ResponsesFull);
+    }
+    room.reserve(bytes).await?;
+    Ok(room)
+}
+
+/// A body that is being received.
+struct Upload<'a> {
+    body: &'a mut Body,
+    /// Its name in errors.
+    what: &'static str,
+    limit: usize,
+    /// What the client has announced.
+    length: Option<usize>,
+    received: BodyBuffer,
+}
+
+impl Upload<'_> {
+    fn expected(&self) -> usize {
+        self.length.unwrap_or(self.limit)
+    }
+
+    const fn check_size(&self, size: usize) -> Result<(), Error> {
+        let Self { what, limit, .. } = *self;
+        if size > limit { Err(Error::TooLarge { what, limit }) } else { Ok(()) }
+    }
+
+    /// Returns whether the body has ended within so many bytes. Nothing is lost if this is cancelled.
+    async fn read_up_to(&mut self, bytes: usize) -> Result<bool, Problem> {
+        while self.received.len() <= bytes {
+            let Some(frame) = self.body.frame().await else { return Ok(true) };
+            if let Ok(data) = frame.map_err(|_error| Problem::IncompleteBody)?.into_data() {
+                self.received.push(data, self.length.unwrap_or(0));
+            }
+            self.check_size(self.received.len())?;
         }
-        if received.len() > limit {
-            return Err(too_large());
+        Ok(false)
+    }
+
+    async fn read_rest(&mut self, room: &Room) -> Result<(), Problem> {
+        loop {
+            let due = self.received.len() + self.expected() / PACE_PARTS;
+            if let Ok(ended) = timeout(PACE_INTERVAL, self.read_up_to(usize::MAX)).await {
+                return ended.map(drop);
+            }
+            if self.received.len() < due {
+                room.check_not_in_the_way()?;
+            }
         }
     }
-    Ok(received.into_bytes())
 }
 
 /// Collects a body, without a copy if it arrives in one piece, as small ones do.
@@ -61,11 +182,13 @@ struct BodyBuffer {
 }
 
 impl BodyBuffer {
-    fn push(&mut self, data: Bytes) {
+    /// `length` is that of the whole body, or 0 if it is unknown.
+    fn push(&mut self, data: Bytes, length: usize) {
         if self.first.is_empty() && self.rest.is_empty() {
             self.first = data;
         } else {
             if self.rest.is_empty() {
+                self.rest.reserve(length);
                 self.rest.extend_from_slice(&std::mem::take(&mut self.first));
             }
             self.rest.extend_from_slice(&data);

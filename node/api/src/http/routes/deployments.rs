@@ -43,6 +43,7 @@ pub(crate) async fn deploy(mut call: Call, prefix: Prefix) -> HandlerResult {
         Deployed::Before(deployment, acks) => (StatusCode::OK, deployment, acks),
         Deployed::Held(held) => return Ok(held.response()),
     };
+    call.release_body();
     Ok(acks::wait(&call, acks, json_with_status(status, &deployment)?).await)
 }
 

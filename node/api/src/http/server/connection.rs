@@ -35,6 +35,7 @@ use self::timeouts::{HeaderTimeout, HeaderTimer};
 use super::Tls;
 use super::socket::{Socket, UnreadBytes};
 use crate::http::App;
+use crate::http::request::body::{CONNECTION_WINDOW, STREAM_WINDOW};
 use kvs_system::listener::Tracked;
 
 /// Bytes for the request line besides the headers: percent-encoded, a key has up to 3 KiB, and a cursor as much again.
@@ -136,6 +137,8 @@ fn builder(executor: Tracked, settings: &Settings) -> Builder<Tracked> {
         .http2()
         .timer(TokioTimer::new())
         .max_concurrent_streams(HTTP2_REQUESTS)
+        .initial_stream_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(CONNECTION_WINDOW)
         .keep_alive_interval(PING_INTERVAL)
         .keep_alive_timeout(PING_INTERVAL)
         .max_header_list_size(u32::try_from(max_size).unwrap_or(u32::MAX));

@@ -47,9 +47,9 @@ fn of_pools(database: &Database) -> impl Iterator<Item = Problem> {
         ),
         (
             &pools.responses,
-            "memory for responses",
+            "memory for requests and responses",
             bytes,
-            "reads large responses slowly, or add nodes",
+            "uploads much at once or reads large responses slowly, or add nodes",
         ),
         (
             &pools.write_queue,

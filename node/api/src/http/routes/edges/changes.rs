@@ -39,8 +39,10 @@ pub(super) async fn answer(mut call: Call, mut follow: Follow) -> HandlerResult 
     let mut disk = node.database().disk_changes();
     let mut assignments = node.database().edges().assignments();
     let (mut outages, mut stale_at_first) = (call.shared.watchers.outages(), None);
+    let heard = calls_in(&call.body);
+    call.release_body();
     let edge = InvitedCaller::new(&mut call.context)?;
-    let listener = edge.listen(&follow.prefixes, calls_in(&call.body));
+    let listener = edge.listen(&follow.prefixes, heard);
     let (visibility, mut announcer) = (edge.visibility(), Announcer::new(&edge, &follow));
     if let Some(confirmation) = follow.confirmation.take() {
         delivery::confirm(&edge, &follow.prefixes, confirmation);

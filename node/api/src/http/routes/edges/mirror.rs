@@ -19,6 +19,9 @@ pub(crate) async fn answer(mut call: Call) -> HandlerResult {
     if !matches!(request, Request::Write(_)) {
         call.session.write_nothing();
     }
+    if matches!(request, Request::Read(_)) {
+        call.release_body();
+    }
     let edge = InvitedCaller::new(&mut call.context)?;
     json(&match request {
         Request::Changes(follow) => return changes::answer(call, follow).await,

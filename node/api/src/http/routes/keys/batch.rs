@@ -45,7 +45,7 @@ pub(crate) async fn execute(mut call: Call) -> HandlerResult {
     let written = if is_dry_run { &[] } else { intents };
     let acks = if written.is_empty() { AckParameters::default() } else { acks };
     let acks = Acks::check(&call, acks, written.iter().map(key_of)).await?;
-    let writes = match (&writes, is_dry_run) {
+    let outcomes = match (&writes, is_dry_run) {
         (Writes::Each(_), false) => commit(&call, intents).await?,
         (Writes::Each(_), true) => check(&call, intents).await?,
         // Boxed: these would otherwise enlarge the future of every batch.
@@ -55,8 +55,10 @@ pub(crate) async fn execute(mut call: Call) -> HandlerResult {
             intents.iter().map(|_| Finished::NoContent).collect()
         }
     };
-    let mut writes = writes.into_iter();
-    let finished = others.into_iter().filter_map(|item| item.or_else(|| writes.next())).collect();
+    drop(writes);
+    call.release_body();
+    let mut outcomes = outcomes.into_iter();
+    let finished = others.into_iter().filter_map(|item| item.or_else(|| outcomes.next())).collect();
     let mut response = results::response(&call, finished).await?;
     if let Some(status) = rate_limit {
         rate_limit::set_headers(&status, response.headers_mut());

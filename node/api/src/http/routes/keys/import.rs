@@ -1,9 +1,10 @@
 //! `/api/import`: what a file would write, for the import of the web console.
 
+use kvs_client::JSON_CONTENT_TYPE;
 use kvs_client::full::ParsedFile;
 use kvs_formats::import::{Decimal, Format, Keys, Options, Rename};
 
-use crate::http::handler::response::json;
+use crate::http::handler::response::{serialize, with_type};
 use crate::http::openapi::describe::{Description, bytes, one_of, switch, text};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::import;
@@ -42,7 +43,9 @@ pub(crate) async fn parse(mut call: Call) -> HandlerResult {
     let parsed = offload_if_large(&call, body.len(), move || {
         import::read(body, &name, format, &options, keys, now, limit)
     });
-    json(&parsed.await??)
+    let text = serialize(&parsed.await??);
+    let room = call.context.body_room.take().unwrap_or_else(|| call.room());
+    Ok(with_type(JSON_CONTENT_TYPE, room.hold(text)))
 }
 
 pub(crate) fn describe(operation: Description) -> Description {

@@ -119,6 +119,7 @@ pub(crate) async fn write(mut call: Call, key: Key) -> HandlerResult {
     let body = Body::Value(value::from_request(&call).await?);
     let intent = Intent::new(key, Change::Put(body, ttl.map(Expiry::After)), condition);
     let receipt = commit(&call, &intent.with_flags(flags)).await?;
+    call.release_body();
     let status = if receipt.created { StatusCode::CREATED } else { StatusCode::OK };
     Ok(acks::wait(&call, acks, value::written(&receipt, status)).await)
 }
@@ -148,6 +149,7 @@ pub(crate) async fn patch(mut call: Call, key: Key) -> HandlerResult {
     json_text::check(&call.body, call.database().settings().limits.json_depth)?;
     let receipt =
         commit(&call, &Intent::new(key, Change::Patch(call.body.clone()), condition)).await?;
+    call.release_body();
     Ok(acks::wait(&call, acks, value::written(&receipt, StatusCode::OK)).await)
 }
 

@@ -60,6 +60,7 @@ impl Fixture {
             caller: Caller::local_admin(),
             client: ClientAddress::default(),
             session: SessionState::default(),
+            body_room: None,
         };
         let (query, headers, body) = (Query::default(), HeaderMap::new(), Bytes::new());
         Call { context, query, headers, body, shared: self.app.shared.clone() }

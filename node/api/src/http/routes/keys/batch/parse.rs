@@ -19,13 +19,13 @@ use serde_json::error::Category;
 use serde_json::value::RawValue;
 
 use crate::http::Problem;
-use crate::http::handler::json_body::Object;
+use crate::http::handler::json_body::{Object, check_values};
 use crate::http::handler::{condition, ttl};
 use crate::operations::write::{Atomic, Change, Intent};
 use crate::operations::{Error, values};
 
-/// The most bytes of a key that an error repeats.
-const NAMED_KEY_BYTES: usize = 2_048;
+/// The most bytes of a key or another field that an error repeats.
+const REPEATED_BYTES: usize = 2_048;
 
 /// A valid item of a batch.
 pub(super) enum Operation {
@@ -200,11 +200,16 @@ fn request<'de, T: Deserialize<'de>>(
 ) -> Result<(Option<ItemList<'de>>, T), Error> {
     let mut from = serde_json::Deserializer::from_slice(body);
     let parsed = from.deserialize_map(Request { max_items: settings.limits.batch_items, fields });
-    let parsed = parsed.and_then(|(items, others)| {
-        from.end()?;
-        Ok((items, T::deserialize(MapDeserializer::new(others.into_iter()))?))
-    });
-    parsed.map_err(|error| malformed(what, &error))
+    let parsed = parsed.and_then(|parsed| from.end().map(|()| parsed));
+    let (items, others) = parsed.map_err(|error| malformed(what, &error))?;
+    others.values().try_for_each(|field| check_values(field.get().as_bytes()))?;
+    let others = T::deserialize(MapDeserializer::new(others.into_iter()));
+    Ok((items, others.map_err(|error| malformed(what, &error))?))
+}
+
+/// A field may be refused because it is huge.
+fn shortened(text: &str) -> &str {
+    &text[..text.floor_char_boundary(REPEATED_BYTES)]
 }
 
 fn malformed(what: &str, error: &serde_json::Error) -> Error {
@@ -226,8 +231,7 @@ fn all_or_none(items: ItemList<'_>, body: &Bytes, settings: &Settings) -> Result
             Err(Problem::Operation(error)) => error,
             Err(problem) => Error::Content(problem.to_string()),
         };
-        // The key may be refused because it is huge.
-        Err(error.of_item(index, &key[..key.floor_char_boundary(NAMED_KEY_BYTES)]))
+        Err(error.of_item(index, shortened(&key)))
     });
     Atomic::new(intents.collect::<Result<_, _>>()?)
 }
@@ -267,7 +271,7 @@ fn refuse_fields(item: &Item<'_>, op: &str) -> Result<(), Error> {
 fn put(key: Key, item: Item<'_>, body: &Bytes, settings: &Settings) -> Result<Intent, Problem> {
     let condition = condition::parse(item.if_match.as_deref(), item.if_none_match.as_deref())?;
     let ttl = item.ttl.as_deref().map(ttl::parse).transpose();
-    let ttl = ttl.map_err(|reason| Error::Content(format!("ttl: {reason}")))?;
+    let ttl = ttl.map_err(|reason| Error::Content(format!("ttl: {}", shortened(&reason))))?;
     let value = match (item.value, item.content_type, item.data_base64) {
         (Some(text), None, None) => json_value(text, body, settings)?,
         (None, Some(kind), Some(base64)) => binary_value(&kind, &base64, settings)?,
@@ -297,5 +301,5 @@ fn binary_value(kind: &str, base64: &str, settings: &Settings) -> Result<Value, 
         let what = "data_base64 is not base64 of the standard alphabet with padding";
         Error::Content(format!("{what}: {error}"))
     })?;
-    values::build(settings, ContentType::parse(kind)?, bytes.into())
+    values::build(settings, ContentType::parse(shortened(kind))?, bytes.into())
 }

@@ -91,13 +91,13 @@ impl Scrape {
         let responses = &self.node.database().pools().responses;
         encoder.gauge(
             "response_memory",
-            "Memory that large responses hold",
+            "Memory that large requests and responses hold",
             BYTES,
             &(responses.used() as u64),
         )?;
         encoder.gauge(
             "responses_waiting",
-            "Large responses that wait for memory",
+            "Large requests and responses that wait for memory",
             None,
             &(responses.waiting() as u64),
         )?;
