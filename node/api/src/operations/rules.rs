@@ -3,15 +3,47 @@
 
 use kvs_core::rules::RuleKind;
 use kvs_core::{Body, Command, ContentType, Format, Prefix, Right, Value};
+use kvs_storage::records::View;
+use kvs_storage::store::StoreError;
 use serde::Serialize;
 
 use super::values::new_version_id;
 use super::write::{Checked, submit};
 use super::{Context, Error, scopes};
 
-/// Whether a rule for `prefix` is listed for `asked`: it must concern keys there that the caller's scopes let it read.
-pub(crate) fn is_listed(context: &Context, prefix: &Prefix, asked: &Prefix) -> bool {
-    prefix.overlaps(asked.as_str()) && scopes::check_reads_within(&context.caller, prefix).is_ok()
+/// The rules that concern keys at or below `asked` and that the caller may know of. The prefix of a rule is the name of a key,
+/// so a mode hides it too.
+pub(crate) async fn listed<T: Send + 'static>(
+    context: &Context,
+    asked: &Prefix,
+    mut rules: Vec<(Prefix, T)>,
+) -> Result<Vec<T>, Error> {
+    rules.retain(|(prefix, _)| {
+        prefix.overlaps(asked.as_str())
+            && scopes::check_reads_within(&context.caller, prefix).is_ok()
+    });
+    if rules.is_empty() {
+        return Ok(Vec::new());
+    }
+    let reading = context.database().view(&context.caller, move |view| {
+        let mut listed = Vec::new();
+        for (prefix, rule) in rules {
+            if may_know(view, &prefix)? {
+                listed.push(rule);
+            }
+        }
+        Ok(listed)
+    });
+    Ok(reading.await?)
+}
+
+fn may_know(view: &View<'_>, prefix: &Prefix) -> Result<bool, StoreError> {
+    let Prefix::Under(key) = prefix else { return Ok(true) };
+    // The scopes of the caller then name a prefix below it.
+    let is_above_scopes = view.caller.prefixes_without(key).is_some();
+    Ok(is_above_scopes
+        || view.caller.scopes().permits_on(Right::UpdateResources, key)
+        || view.may_read_metadata(key)?)
 }
 
 /// Checks that the caller administers all keys of the prefix, and that all nodes follow rules.

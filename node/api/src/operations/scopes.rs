@@ -49,6 +49,16 @@ pub(crate) fn check_reads_within(caller: &Caller, prefix: &Prefix) -> Result<(),
     Ok(())
 }
 
+/// Whether the caller's scopes let it write any key at or below a prefix.
+pub(crate) fn writes_within(caller: &Caller, prefix: &Prefix) -> bool {
+    let (Some(user), Prefix::Under(key)) = (caller.authenticated(), prefix) else {
+        return caller.denied_everywhere(Right::Write).is_none();
+    };
+    let scopes = &user.rights.scopes;
+    scopes.permits_on(Right::Write, key)
+        || scopes.prefixes(Right::Write).any(|path| prefix.overlaps(path))
+}
+
 /// Checks whether the caller has all of these rights on any key.
 pub(crate) fn check_rights(caller: &Caller, rights: &[Right]) -> Result<(), Denial> {
     if caller.has_foreign_token() && rights.iter().any(|right| *right != Right::Read) {

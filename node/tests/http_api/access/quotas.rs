@@ -185,6 +185,38 @@ async fn usage_has_the_largest_children_and_nothing_that_is_hidden() {
 }
 
 #[tokio::test]
+async fn rules_neither_name_nor_count_hidden_keys_for_readers() {
+    let (node, team) = limited(json!({ "max_keys": 9 })).await;
+    for key in ["shop/open", "shop/hr/layoffs/plan"] {
+        node.as_root(&format!("PUT /kv/{key}"), "1").await.expect(201);
+    }
+    node.set("shop/hr", json!({ "mode": "cdwr--------" })).await;
+    let (reader, admin) =
+        (node.user("reader", &["read"]).await, node.user("admin", &["admin:*"]).await);
+    for (rule, list, body) in [
+        ("_quota", "_quota", r#"{"max_keys":5}"#),
+        ("_retention", "_retention", r#"{"period":"1d"}"#),
+        ("_schema", "_schemas", "{}"),
+    ] {
+        let set = node.as_root(&format!("PUT /kv/shop/hr/layoffs/{rule}"), body).await;
+        assert!(set.status.is_success());
+        for line in [format!("GET /kv/{list}"), format!("GET /kv/shop/hr/layoffs/{list}")] {
+            assert!(node.as_root(&line, "").await.text().contains("layoffs"), "{line}");
+            let shown = node.call(&reader, &line, "").await.expect(200);
+            assert!(!shown.text().contains("layoffs"), "{line}");
+        }
+    }
+    node.call(&reader, "GET /kv/shop/hr/layoffs/_schema", "").await.expect(404);
+    for (token, keys) in [(&reader, 1), (&team, 2), (&admin, 2)] {
+        let listed = node.call(token, "GET /kv/_quota", "").await.expect(200);
+        assert_eq!(listed.json()["items"][0]["keys"], keys);
+    }
+    let writer = node.user("writer", &["write"]).await;
+    node.call(&writer, "GET /kv/_quota", "").await.assert_kind(403, "scope-missing");
+    node.stop().await;
+}
+
+#[tokio::test]
 async fn a_full_disk_names_the_largest_prefix_and_what_keeps_its_history() {
     let node = crate::harness::TestNode::with(|settings| settings.compression_enabled = false);
     node.put("/kv/blog/a", text("a", 2_000)).await.expect(201);

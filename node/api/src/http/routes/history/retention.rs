@@ -16,15 +16,17 @@ pub(crate) async fn list(call: Call, asked: Prefix) -> HandlerResult {
     call.query.finish()?;
     let retentions = call.view(|view| local::retentions(view.read)).await?;
     let purge_horizon = call.database().purge_horizon().millis();
-    let listed = retentions.iter().filter(|(prefix, retention)| {
-        !retention.period.is_zero() && rules::is_listed(&call, prefix, &asked)
+    let kept = retentions.iter().filter(|(_, retention)| !retention.period.is_zero());
+    let items = kept.map(|(prefix, retention)| {
+        let item = Retention {
+            prefix: prefix.as_str().to_owned(),
+            period: ttl::text(retention.period),
+            complete_from: retentions.complete_from(prefix.as_str(), purge_horizon).0,
+        };
+        (prefix, item)
     });
-    let items = listed.map(|(prefix, retention)| Retention {
-        prefix: prefix.as_str().to_owned(),
-        period: ttl::text(retention.period),
-        complete_from: retentions.complete_from(prefix.as_str(), purge_horizon).0,
-    });
-    json(&Page { items: items.collect(), next: None })
+    let items = rules::listed(&call, &asked, items.collect()).await?;
+    json(&Page { items, next: None })
 }
 
 pub(crate) fn describe_list(operation: Description) -> Description {

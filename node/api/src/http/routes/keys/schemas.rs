@@ -23,7 +23,7 @@ use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::acks::Acks;
 use crate::operations::cursor_cipher::CursorCipher;
 use crate::operations::values;
-use crate::operations::{rules, schemas, scopes};
+use crate::operations::{Error, rules, schemas, scopes};
 
 /// A page of violations ends after this time, since each value can take a second.
 const PAGE_TIME: Duration = Duration::from_secs(1);
@@ -59,14 +59,14 @@ pub(crate) async fn list(call: Call, asked: Prefix) -> HandlerResult {
         pattern: rule.pattern.0.to_string(),
         timestamp: rule.written.0,
     };
-    let mut items: Vec<SchemaItem> = listed(&call, &asked).map(item).collect();
+    let mut items: Vec<_> = listed(&call, &asked).await?.into_iter().map(item).collect();
     items.sort_by(|one, other| one.pattern.cmp(&other.pattern));
     json(&Page { items, next: None })
 }
 
-fn listed(call: &Call, asked: &Prefix) -> impl Iterator<Item = Arc<SchemaRule>> {
-    let all = call.database().schemas().all();
-    all.into_iter().filter(|rule| rules::is_listed(call, &rule.pattern.prefix(), asked))
+async fn listed(call: &Call, asked: &Prefix) -> Result<Vec<Arc<SchemaRule>>, Error> {
+    let all = call.database().schemas().all().into_iter();
+    rules::listed(call, asked, all.map(|rule| (rule.pattern.prefix(), rule)).collect()).await
 }
 
 pub(crate) fn describe_list(operation: Description) -> Description {
@@ -80,7 +80,8 @@ pub(crate) async fn read(call: Call, path: Prefix) -> HandlerResult {
     call.query.finish()?;
     let pattern = pattern_of(path)?;
     scopes::check_reads_within(&call.caller, &pattern.prefix())?;
-    let rule = listed(&call, &Prefix::Root).find(|rule| rule.pattern == pattern);
+    let listed = listed(&call, &pattern.prefix()).await?;
+    let rule = listed.into_iter().find(|rule| rule.pattern == pattern);
     json(&rule.ok_or(rules::absent(RuleKind::Schema))?.text)
 }
 
@@ -109,6 +110,7 @@ pub(crate) async fn set(mut call: Call, path: Prefix) -> HandlerResult {
     let acks = Acks::check(&call, acks, std::iter::empty()).await?;
     json_body::expect_json(&call, &["application/schema+json"], "application/json")?;
     let rule = schemas::compile(&call, pattern, &call.body).await?;
+    call.release_body();
     if !is_dry_run {
         let stored =
             StoredSchema { pattern: rule.pattern.0.to_string(), schema: rule.text.clone() };

@@ -5,6 +5,7 @@ use kvs_client::full::{PrefixUsage, Quota, QuotaRequest, UsageReport};
 use kvs_core::quota::{QuotaRule, Usage, unsigned};
 use kvs_core::rules::RuleKind;
 use kvs_core::{Prefix, Right};
+use kvs_storage::records::UsageByChild;
 
 use crate::http::handler::query::MAX_ITEMS;
 use crate::http::handler::response::{json, no_content};
@@ -18,12 +19,16 @@ pub(crate) async fn read(mut call: Call, prefix: Prefix) -> HandlerResult {
     call.query.finish()?;
     // An empty result would look as if the prefix took no space.
     scopes::check_reads_within(&call.caller, &prefix)?;
-    let (name, stop) =
-        (prefix.as_str().to_owned(), call.database().lifecycle().ending_tasks().child_token());
-    let _until_answered = stop.clone().drop_guard();
-    let found = call.view(move |view| view.usage(&prefix, limit, &stop)).await?;
+    let name = prefix.as_str().to_owned();
+    let found = readable_usage(&call, prefix, limit).await?;
     let children = found.largest.into_iter().map(item).collect();
     json(&UsageReport { total: item((name, found.total)), children, omitted: found.omitted })
+}
+
+async fn readable_usage(call: &Call, prefix: Prefix, limit: usize) -> Result<UsageByChild, Error> {
+    let stop = call.database().lifecycle().ending_tasks().child_token();
+    let _until_answered = stop.clone().drop_guard();
+    Ok(call.view(move |view| view.usage(&prefix, limit, &stop)).await?)
 }
 
 fn item((prefix, usage): (String, Usage)) -> PrefixUsage {
@@ -40,23 +45,30 @@ pub(crate) fn describe_read(operation: Description) -> Description {
 
 pub(crate) async fn list_quotas(call: Call, asked: Prefix) -> HandlerResult {
     call.query.finish()?;
+    call.count_request()?;
+    let mut quotas = call.database().quotas().all();
+    let is_admin = call.caller.permits(Right::UpdateCluster);
+    if is_admin {
+        quotas.retain(|quota| quota.prefix.overlaps(asked.as_str()));
+    } else {
+        scopes::check_rights(&call.caller, &[Right::Read])?;
+        let all = quotas.into_iter().map(|quota| (quota.prefix.clone(), quota)).collect();
+        quotas = rules::listed(&call, &asked, all).await?;
+    }
     let mut items = Vec::new();
-    for quota in call.database().quotas().all() {
-        let is_managed =
-            call.caller.permits(Right::UpdateCluster) && quota.prefix.overlaps(asked.as_str());
-        if is_managed || rules::is_listed(&call, &quota.prefix, &asked) {
+    for quota in quotas {
+        // A writer needs to know the room that is left, and could find it out by filling it.
+        let used = if is_admin || scopes::writes_within(&call.caller, &quota.prefix) {
             if !quota.is_counted() {
                 call.database().count_quota(quota.clone()).await?;
             }
-            let (QuotaRule { prefix, max_bytes, max_keys }, used) = quota.state();
-            items.push(Quota {
-                prefix,
-                max_bytes,
-                max_keys,
-                bytes: unsigned(used.all_bytes()),
-                keys: unsigned(used.keys),
-            });
-        }
+            quota.state().1
+        } else {
+            readable_usage(&call, quota.prefix.clone(), 0).await?.total
+        };
+        let (QuotaRule { prefix, max_bytes, max_keys }, _) = quota.state();
+        let [bytes, keys] = [used.all_bytes(), used.keys].map(unsigned);
+        items.push(Quota { prefix, max_bytes, max_keys, bytes, keys });
     }
     json(&Page { items, next: None })
 }
@@ -64,6 +76,10 @@ pub(crate) async fn list_quotas(call: Call, asked: Prefix) -> HandlerResult {
 pub(crate) fn describe_list_quotas(operation: Description) -> Description {
     operation
         .summary("Lists the quotas above, at and below a prefix, with their use on this node")
+        .details(
+            "With `admin:cluster:update`, it lists all of them. With `read`, it lists those whose prefixes are not hidden, \
+             and counts hidden keys only for callers that may write there.",
+        )
         .answers::<Page<Quota>>(200, "All of them, on one page.")
 }
 
