@@ -175,7 +175,7 @@ groups:
     labels: {severity: critical}
     annotations:
       summary: A node rewrote its audit log.
-      description: "{{ $labels.pod }} has recorded a different head of that log. `kvs audit head` on {{ $labels.pod }} lists the node."
+      description: "{{ $labels.pod }} has recorded a different head of that log. `kvs audit head` on {{ $labels.pod }} lists the node. Once you have examined it, run `kvs audit acknowledge NODE` there."
   - alert: KvsAuditSilent
     expr: max by (namespace, pod) (kvs_audit_peers{state="silent"}) > 0
     for: 15m

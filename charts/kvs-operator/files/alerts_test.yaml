@@ -54,7 +54,7 @@ tests:
     - exp_labels: {severity: critical, namespace: a, pod: db-2}
       exp_annotations:
         summary: A node rewrote its audit log.
-        description: "db-2 has recorded a different head of that log. `kvs audit head` on db-2 lists the node."
+        description: "db-2 has recorded a different head of that log. `kvs audit head` on db-2 lists the node. Once you have examined it, run `kvs audit acknowledge NODE` there."
   - eval_time: 18m
     alertname: KvsAuditSilent
     exp_alerts:

@@ -83,6 +83,7 @@ pub use self::{
 /// [`Client::full`](crate::Client::full) requests them. The types with the same names outside of this module never change.
 pub mod full {
     pub use super::account::GroupReference;
+    pub use super::audit::{AcknowledgeRequest, AcknowledgedRewrite};
     pub use super::backup::{Backup, BackupStatus, Backups};
     pub use super::batch::{BatchRequest, ImportProblem, ParsedFile};
     pub use super::cluster::{ClusterStatus, Health, PeerStatus};

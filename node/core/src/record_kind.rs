@@ -107,7 +107,7 @@ impl RecordKind {
             ["deployments", "current", _] => Self::Deployment,
             [
                 "cluster" | "members" | "nodes" | "receipts" | "conflicts" | "erasures" | "merged"
-                | "withdrawn" | "edges" | "deployments",
+                | "withdrawn" | "acknowledged" | "edges" | "deployments",
                 ..,
             ] => Self::Bookkeeping,
             _ => Self::Unknown,

@@ -1,6 +1,8 @@
 //! The tamper-evident log of a running node: records events, signs tree heads, archives old entries and deletes
 //! old archives. [`verify`] checks the log of a stopped node.
 
+#[doc(hidden)]
+pub mod acknowledgement;
 mod active;
 mod limits;
 mod peers;
@@ -52,6 +54,8 @@ pub enum AuditError {
 #[derive(Debug)]
 pub struct Audit {
     log: Option<ActiveLog>,
+    /// Held from reading what is known of the logs of peers until the results are saved.
+    pub(crate) peer_checks: tokio::sync::Mutex<()>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,10 +83,10 @@ impl Audit {
         clock: &Arc<NodeClock>,
     ) -> Result<Self, StoreError> {
         if !settings.tamper_logging_enabled {
-            return Ok(Self { log: None });
+            return Ok(Self { log: None, peer_checks: tokio::sync::Mutex::default() });
         }
         let log = ActiveLog::open(settings, identity, store, writer, clock)?;
-        let audit = Self { log: Some(log) };
+        let audit = Self { log: Some(log), peer_checks: tokio::sync::Mutex::default() };
         audit.record(AuditEvent::done(Event::Started, Subject::Node));
         Ok(audit)
     }

@@ -6,12 +6,14 @@ use clap::{Args, Subcommand};
 use kvs_cli::output::{self, Table};
 use kvs_cli::remote::Remote;
 use kvs_cli::{CommandResult, Failure, block_on, format};
+use kvs_client::full::AcknowledgedRewrite;
 use kvs_client::{AuditEntry, AuditHead, AuditOptions};
 use kvs_core::audit::{SignedTreeHead, TreeHead};
 use kvs_core::{NodeId, UnixMillis};
 use kvs_runtime::audit::verify::{self, Report, VerifyOptions, WitnessedHead};
 use kvs_storage::audit_log::{bytes_of, from_hex, hex};
 use kvs_system::config::Environment;
+use serde::Serialize;
 use serde_json::json;
 
 /// Entries in one request.
@@ -38,6 +40,7 @@ enum Action {
     List(List),
     Head(Head),
     Verify(Verify),
+    Acknowledge(Acknowledge),
 }
 
 /// List the entries of the log, oldest first.
@@ -95,12 +98,31 @@ struct Verify {
     json: bool,
 }
 
+/// End the problem `audit-rewritten` about a member on all nodes, after you have examined it.
+///
+/// Run this on a node that reports the problem. The log of the member is accepted as it is now, so a later rewrite is
+/// reported again. The nodes keep their evidence, which `kvs audit head` shows. This requires the scope
+/// admin:cluster:update, and is recorded in the audit log.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  kvs audit acknowledge node3")]
+struct Acknowledge {
+    /// Name or id of the member whose log was rewritten
+    #[arg(value_name = "NODE")]
+    member: String,
+
+    #[command(flatten)]
+    remote: Remote,
+}
+
 impl Audit {
     pub(super) fn run(self, environment: &Environment) -> CommandResult {
         match self.action {
             Action::List(list) => block_on(list.run(environment)),
             Action::Head(head) => block_on(head.run(environment)),
             Action::Verify(verify) => verify.run(),
+            Action::Acknowledge(acknowledge) => block_on(acknowledge.run(environment)),
         }
     }
 }
@@ -145,9 +167,15 @@ fn cells(entry: AuditEntry) -> [String; 6] {
 
 impl Head {
     async fn run(self, environment: &Environment) -> CommandResult {
-        let head = self.remote.node_client(environment)?.audit_head(None).await?;
+        let client = self.remote.node_client(environment)?;
+        let head = client.audit_head(None).await?;
+        let acknowledged = match client.acknowledged_rewrites().await {
+            // A node of an earlier release has no such route.
+            Err(error) if error.status() == Some(404) => Vec::new(),
+            listed => listed?,
+        };
         if self.remote.json {
-            return output::json(&head);
+            return output::json(&HeadWithEvidence { head, acknowledged });
         }
         let AuditHead { node, size, root, key, .. } = &head;
         output::line(format_args!("node       {node}"))?;
@@ -164,7 +192,34 @@ impl Head {
             let (node, size) = (peer.node, peer.size);
             output::line(format_args!("peer       {node}, {size} entries: {state}"))?;
         }
+        for AcknowledgedRewrite { node, reason, detected, acknowledged, .. } in acknowledged {
+            let [detected, acknowledged] = [detected, acknowledged].map(format::utc);
+            output::line(format_args!(
+                "rewrite    {node}, found {detected}, acknowledged {acknowledged}: {reason}"
+            ))?;
+        }
         Ok(())
+    }
+}
+
+#[derive(Serialize)]
+struct HeadWithEvidence {
+    #[serde(flatten)]
+    head: AuditHead,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    acknowledged: Vec<AcknowledgedRewrite>,
+}
+
+impl Acknowledge {
+    async fn run(self, environment: &Environment) -> CommandResult {
+        let Self { member, remote } = self;
+        remote.node_client(environment)?.acknowledge_rewrite(&member).await?;
+        if remote.json {
+            return output::json(&json!({ "acknowledged": member }));
+        }
+        output::line(format_args!(
+            "the audit log of {member} is accepted as it is now; the other nodes follow at their next check"
+        ))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use kvs_client::Client;
+use kvs_client::{AuditOptions, Client};
 use kvs_core::Timestamp;
 use kvs_core::UnixMillis;
 use kvs_core::audit::{Entry, SignedTreeHead, TreeHead};
@@ -127,6 +127,60 @@ async fn peers_detect_a_rewritten_log() {
     assert!(!intact && output.contains("are not those that the node signed"), "{output}");
     let (intact, output) = verify(&homes[1].data(), Some(&homes[0].data()));
     assert!(intact && output.contains("is unchanged"), "{output}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_acknowledgement_ends_the_alarms_of_all_nodes_until_the_next_rewrite() {
+    let site = Site::new();
+    let homes = site.cluster::<3>(SETTINGS);
+    let [first, second, third] = homes.each_ref().map(Home::start);
+    all_connected(&[&first, &second, &third]).await;
+    third.fill("mine", 100, |at| at.to_string()).await;
+    let rewriter = third.status().await.unwrap().node;
+    for node in [&first, &second] {
+        saved_head(node, rewriter, 100).await;
+    }
+    let acknowledge = |at: &Process| {
+        let arguments = ["audit", "acknowledge", &rewriter.to_string(), "--server", &at.url()];
+        kvs().args(arguments).output().unwrap().status.success()
+    };
+    assert!(!acknowledge(&first), "there is no alarm yet");
+    // This node learns of the rewrite and of its acknowledgement together.
+    second.stop().await;
+    third.stop().await;
+    rewrite(&homes[2].data(), 50);
+    let third = homes[2].start();
+    reports_rewrite(&first.client(), rewriter).await;
+    assert!(acknowledge(&first));
+    assert!(first.metrics().await.contains(r#"kvs_audit_peers{state="rewritten"} 0"#));
+
+    let second = homes[1].start();
+    all_connected(&[&first, &second, &third]).await;
+    third.fill("more", 100, |at| at.to_string()).await;
+    for node in [&first, &second] {
+        saved_head(node, rewriter, 200).await;
+        let peers = node.client().audit_head(None).await.unwrap().peers;
+        assert!(peers.iter().all(|peer| peer.rewritten.is_none()), "{peers:?}");
+        let head = kvs().args(["audit", "head", "--server", &node.url()]).output().unwrap();
+        assert!(String::from_utf8(head.stdout).unwrap().contains(", acknowledged "));
+        wait::until("the acknowledgement is in the log", async || {
+            let page = node.client().audit(&AuditOptions::default()).await.unwrap();
+            page.entries.iter().any(|entry| entry.event == "admin" && entry.outcome == "done")
+        })
+        .await;
+    }
+
+    for node in [first, third] {
+        node.stop().await;
+    }
+    assert!(!verify(&homes[2].data(), Some(&homes[0].data())).0, "the evidence is kept");
+    // The head that was accepted does not cover this entry.
+    rewrite(&homes[2].data(), 180);
+    let [first, _third] = [0, 2].map(|at| homes[at].start());
+    for node in [&first, &second] {
+        reports_rewrite(&node.client(), rewriter).await;
+        assert_eq!(node.client().acknowledged_rewrites().await.unwrap().len(), 1);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

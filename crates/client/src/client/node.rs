@@ -291,4 +291,21 @@ impl Client {
         add_parameter(&mut url, "since", since);
         self.get_json(url).await
     }
+
+    /// Accepts the rewritten audit log of the member with this id or name as it is now, on behalf of all nodes.
+    ///
+    /// # Errors
+    /// [`ClientError::Problem`] unless this node reports that log as rewritten, and reaches the member.
+    pub async fn acknowledge_rewrite(&self, node: &str) -> Result<(), ClientError> {
+        let request = self.request(Method::POST, self.route("api/audit/acknowledgements"));
+        let body = full::AcknowledgeRequest { node: node.to_owned() };
+        self.send(with_json(request, &body)?).await.map(drop)
+    }
+
+    /// Lists the node's evidence of the rewrites that were acknowledged.
+    pub async fn acknowledged_rewrites(
+        &self,
+    ) -> Result<Vec<full::AcknowledgedRewrite>, ClientError> {
+        Ok(self.get_json::<crate::Page<_>>(self.route("api/audit/acknowledgements")).await?.items)
+    }
 }

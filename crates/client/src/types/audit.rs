@@ -60,6 +60,38 @@ pub struct AuditPeer {
     pub silent_since: Option<u64>,
 }
 
+/// The body of `POST /api/audit/acknowledgements`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct AcknowledgeRequest {
+    /// The id or name of the member whose log was rewritten.
+    pub node: String,
+}
+
+/// The evidence that a node keeps of a rewritten log after its alarm was acknowledged.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct AcknowledgedRewrite {
+    /// The id of the node whose log was rewritten.
+    pub node: Uuid,
+    /// How the rewrite was detected, as text.
+    pub reason: String,
+    /// When it was detected, in Unix milliseconds.
+    pub detected: u64,
+    /// When it was acknowledged, in Unix milliseconds.
+    pub acknowledged: u64,
+    /// The id of the user who acknowledged it. Missing for the admin socket, and without authentication.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<Uuid>,
+    /// The id of the node that accepted the acknowledgement, and has it in its log.
+    pub via: Uuid,
+    /// The last head of the earlier log.
+    pub before: AuditHead,
+    /// The first head that did not extend it.
+    pub after: AuditHead,
+}
+
 /// An entry of the audit log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]

@@ -40,7 +40,7 @@ pub static ROUTES: &[Route] = &[
         .describe(kv::describe_read),
     Route::put("write_value", "/kv/{key}", Endpoint::Key(&kv::write))
         .access(WRITE)
-        .body(BodyRule::Value)
+        .stored_body()
         .describe(kv::describe_write),
     Route::patch("patch_value", "/kv/{key}", Endpoint::Key(&kv::patch))
         .access(READ_WRITE)
@@ -187,8 +187,9 @@ pub static ROUTES: &[Route] = &[
     Route::get("read_usage", "/kv/{prefix}/_usage", Endpoint::Prefix(&usage::read))
         .access(READ)
         .describe(usage::describe_read),
+    // Readers see some quotas, and administrators all of them.
     Route::get("list_quotas", "/kv/{prefix}/_quota", Endpoint::Prefix(&usage::list_quotas))
-        .access(READ)
+        .access(Access::EachItem)
         .describe(usage::describe_list_quotas),
     Route::put("set_quota", "/kv/{prefix}/_quota", Endpoint::Prefix(&usage::set_quota))
         .access(QUOTAS)
@@ -226,7 +227,7 @@ pub static ROUTES: &[Route] = &[
         .describe(consul::describe::read),
     Route::put("consul_write", "/v1/kv/{key}", Endpoint::ConsulKey(&consul::write::put))
         .access(WRITE)
-        .body(BodyRule::Value)
+        .stored_body()
         .describe(consul::describe::write),
     Route::delete("consul_delete", "/v1/kv/{key}", Endpoint::ConsulKey(&consul::write::delete))
         .access(DELETE)
@@ -466,6 +467,17 @@ pub static ROUTES: &[Route] = &[
     Route::get("audit_head", "/api/audit/head", Endpoint::Plain(&audit::head))
         .access(Access::Admin(Right::ReadAudit))
         .describe(audit::describe_head),
+    Route::get("list_rewrites", "/api/audit/acknowledgements", Endpoint::Plain(&audit::rewrites))
+        .access(Access::Admin(Right::ReadAudit))
+        .describe(audit::describe_rewrites),
+    Route::post(
+        "acknowledge_rewrite",
+        "/api/audit/acknowledgements",
+        Endpoint::Plain(&audit::acknowledge),
+    )
+    .access(CLUSTER)
+    .body(BodyRule::Value)
+    .describe(audit::describe_acknowledge),
     Route::get("metrics", "/metrics", Endpoint::Plain(&metrics::serve))
         .access(Access::PublicIf(Switch::Metrics))
         .describe(metrics::describe),

@@ -7,6 +7,7 @@ use kvs_core::engine::{ForgetError, Input, Phase, ReplicationStatus, UpgradeErro
 use kvs_core::failure_detector::Liveness;
 use kvs_core::members::Member;
 use kvs_core::{Body, Command, ContentType, Format, NodeId, Value};
+use kvs_runtime::cluster::audit_heads::{self, NotAcknowledged};
 use kvs_runtime::cluster::replication::stored_members;
 use kvs_runtime::cluster::{Cluster, phase_name};
 use kvs_runtime::database::Database;
@@ -15,8 +16,8 @@ use kvs_storage::writer::Write;
 use thiserror::Error;
 use uuid::Uuid;
 
-use super::Error;
 use super::values::new_version_id;
+use super::{Context, Error};
 
 /// Why a member is not removed from the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -122,6 +123,20 @@ pub(crate) async fn forget_member(
     forget(cluster, Input::Forget(member)).await?;
     tracing::warn!(node = %member, "a member was removed from the cluster");
     Ok(())
+}
+
+/// Ends the alarm about the audit log of the member with this ID or name.
+pub(crate) async fn acknowledge_rewrite(context: &Context, name: &str) -> Result<(), Error> {
+    let cluster = cluster_of(&context.node)?;
+    let member = find_member(&view(cluster).await?, name)?.node;
+    let acknowledged =
+        audit_heads::acknowledge(cluster, context.database(), &context.caller, member);
+    acknowledged.await.map_err(|error| match error {
+        NotAcknowledged::NoAlarm | NotAcknowledged::NoHead(_) => Error::Content(error.to_string()),
+        NotAcknowledged::Submit(error) => error.into(),
+        NotAcknowledged::Write(error) => error.into(),
+        NotAcknowledged::Audit(error) => Error::Internal(error.to_string()),
+    })
 }
 
 /// Removes all members of a site that does not come back.

@@ -15,6 +15,7 @@ use kvs_storage::local;
 use kvs_storage::store::{Column, Read as _, RocksOptions, RocksStore};
 
 pub use self::error::VerifyError;
+use super::acknowledgement;
 
 /// Describes an intact log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,14 +48,18 @@ pub struct VerifyOptions {
     pub without_archives: bool,
 }
 
-/// The head of `node`'s log that another node kept in its data directory.
+/// The heads of `node`'s log that another node kept in its data directory, also those from before an acknowledged rewrite.
 pub fn witnessed_by(data_dir: &Path, node: NodeId) -> Result<Vec<WitnessedHead>, VerifyError> {
     let store = open(data_dir)?;
     let witness = data_dir.display().to_string();
     let mut logs =
         observed_logs(&store).map_err(|source| VerifyError::Store { after: 0, source })?;
-    let Some(log) = logs.remove(&node) else { return Ok(Vec::new()) };
-    Ok(vec![WitnessedHead { witness, head: log.head, key: log.key }])
+    let earlier = acknowledgement::rewrites(&store, node)
+        .map_err(|source| VerifyError::Store { after: 0, source })?;
+    let logs = earlier.into_iter().map(|rewrite| rewrite.log).chain(logs.remove(&node));
+    let heads =
+        logs.map(|log| WitnessedHead { witness: witness.clone(), head: log.head, key: log.key });
+    Ok(heads.collect())
 }
 
 /// The node whose log is in a data directory or an archive.

@@ -10,9 +10,56 @@ use kvs_core::audit::{Event, Subject};
 use kvs_network::failure_detector::FailureDetector;
 use kvs_network::peer::PeerRoute;
 use kvs_storage::audit_log::{AuditEvent, HeadRequest, HeadResponse, ObservedLog, verify_response};
+use kvs_storage::caller::Caller;
+use kvs_storage::writer::{SubmitError, WriteError};
+use thiserror::Error;
 
+use super::Cluster;
+use crate::audit::acknowledgement::Acknowledgement;
+use crate::audit::{Audit, AuditError};
 use crate::cluster::replication::PeerConnections;
 use crate::database::Database;
+
+/// Why the alarm about a log has not ended.
+#[derive(Debug, Error)]
+pub enum NotAcknowledged {
+    #[error(
+        "this node reports no rewrite of that member's audit log; use a node that has the problem `audit-rewritten`"
+    )]
+    NoAlarm,
+    #[error("that member does not send the present head of its audit log: {0}")]
+    NoHead(String),
+    #[error(transparent)]
+    Submit(#[from] SubmitError),
+    #[error(transparent)]
+    Write(#[from] WriteError),
+    /// The acknowledgement may have been written, and then takes effect later.
+    #[error(transparent)]
+    Audit(#[from] AuditError),
+}
+
+/// Accepts the rewritten log of a peer as it is now. Other nodes follow at their next check.
+pub async fn acknowledge(
+    cluster: &Cluster,
+    database: &Arc<Database>,
+    caller: &Caller,
+    peer: NodeId,
+) -> Result<(), NotAcknowledged> {
+    let _turn = database.audit().peer_checks.lock().await;
+    if database.audit().peers().get(&peer).is_none_or(|seen| seen.alarm.is_none()) {
+        return Err(NotAcknowledged::NoAlarm);
+    }
+    let accepted = check(database, &cluster.connections, peer, None).await;
+    let acknowledgement = Acknowledgement {
+        accepted: accepted.map_err(NotAcknowledged::NoHead)?,
+        at: database.now(),
+        user: caller.user(),
+        via: database.identity().node,
+    };
+    let write = acknowledgement.to_write().map_err(AuditError::from)?;
+    database.write_for(caller.subject(), vec![write]).await?.pop().transpose()?;
+    Ok(blocking(database, move |audit| audit.consider(peer, &acknowledgement, true)).await?)
+}
 
 /// Requests the heads of all reachable nodes at every sync interval, until the node stops.
 pub(super) async fn run(
@@ -28,11 +75,20 @@ pub(super) async fn run(
         ticks.tick().await;
         let reachable: Vec<NodeId> =
             failure_detector.view().reachable().map(|node| node.info.node).collect();
-        Box::pin(check_all(&database, &connections, reachable)).await;
+        if let Err(error) = Box::pin(check_all(&database, &connections, reachable)).await {
+            tracing::warn!(%error, "heads of other nodes' audit logs were not saved; trying again");
+        }
     }
 }
 
-async fn check_all(database: &Arc<Database>, connections: &PeerConnections, peers: Vec<NodeId>) {
+async fn check_all(
+    database: &Arc<Database>,
+    connections: &PeerConnections,
+    peers: Vec<NodeId>,
+) -> Result<(), AuditError> {
+    let _turn = database.audit().peer_checks.lock().await;
+    // An error here must not stop the checks.
+    let acknowledgements = blocking(database, Audit::new_acknowledgements).await;
     let known = database.audit().peers();
     let mut changed = BTreeMap::new();
     let mut responded = BTreeMap::new();
@@ -65,7 +121,15 @@ async fn check_all(database: &Arc<Database>, connections: &PeerConnections, peer
             database.audit().record(AuditEvent::done(Event::PeerRewrote(*peer), Subject::Node));
         }
     }
-    save(database, changed).await;
+    if !changed.is_empty() {
+        blocking(database, move |audit| audit.save_peers(changed)).await?;
+    }
+    for (peer, acknowledgement) in acknowledgements? {
+        let was_checked = responded.get(&peer) == Some(&true);
+        blocking(database, move |audit| audit.consider(peer, &acknowledgement, was_checked))
+            .await?;
+    }
+    Ok(())
 }
 
 /// What is known of a peer's log after its response, or why there is no valid one.
@@ -86,13 +150,12 @@ async fn check(
         .map_err(|why| why.to_string())
 }
 
-async fn save(database: &Arc<Database>, changed: BTreeMap<NodeId, ObservedLog>) {
-    if changed.is_empty() {
-        return;
-    }
-    let saving = database.clone();
-    let saved = kvs_system::task::spawn_blocking(move || saving.audit().save_peers(changed)).await;
-    if let Ok(Err(error)) = saved {
-        tracing::warn!(%error, "heads of other nodes' audit logs were not saved; trying again");
-    }
+async fn blocking<T: Send + 'static>(
+    database: &Arc<Database>,
+    work: impl FnOnce(&Audit) -> Result<T, AuditError> + Send + 'static,
+) -> Result<T, AuditError> {
+    let database = database.clone();
+    let done = kvs_system::task::spawn_blocking(move || work(database.audit())).await;
+    // The runtime has logged the panic, which stops the node.
+    done.unwrap_or(Err(SubmitError::Stopping.into()))
 }

@@ -140,7 +140,7 @@ pub enum InvalidResponse {
     Unrelated,
 }
 
-/// Compares a head with what was observed before, and returns what is known now. An alarm is never lifted.
+/// Compares a head with what was observed before, and returns what is known now. No response lifts an alarm.
 pub fn verify_response(
     (cluster, node): (Uuid, NodeId),
     known: Option<&ObservedLog>,

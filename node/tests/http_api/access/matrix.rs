@@ -40,7 +40,9 @@ fn example(route: &Route, token: &str, is_member: bool) -> Example {
         | "consul_agent" | "consul_leader" | "consul_datacenters" | "consul_services"
         | "console" | "console_file" | "list_sign_ins" | "list_recent" | "list_retentions"
         | "list_schemas" | "list_violations" | "read_schema" | "list_edges" | "cluster_upgrade"
-        | "read_usage" | "list_quotas" | "list_enrolments" | "cluster_store" => (nothing(), 200),
+        | "read_usage" | "list_quotas" | "list_enrolments" | "cluster_store" | "list_rewrites" => {
+            (nothing(), 200)
+        }
         "sign_in" => {
             let code = json!({
                 "issuer": "https://nobody.example",
@@ -95,7 +97,7 @@ fn example(route: &Route, token: &str, is_member: bool) -> Example {
         "cluster_merge" => (("", "no versions".to_owned()), 422),
         "create_backup" => (nothing(), 202),
         "site_forget" => (("", r#"{"site":"x"}"#.to_owned()), 404),
-        "cluster_forget" => (("", r#"{"node":"x"}"#.to_owned()), 404),
+        "cluster_forget" | "acknowledge_rewrite" => (("", r#"{"node":"x"}"#.to_owned()), 404),
         "write_value" | "consul_write" => (("", "1".to_owned()), 200),
         "patch_value" => (("", "2".to_owned()), 200),
         "batch" => (("", r#"{"items":[{"op":"get","key":"home/x"}]}"#.to_owned()), 200),
@@ -312,9 +314,8 @@ const BITS: [(&str, &[(char, u16)]); 12] = [
 ];
 
 /// Operations on many keys, which omit unreadable ones, or on none.
-const FILTERED: [&str; 10] = [
+const FILTERED: [&str; 9] = [
     "list_retentions",
-    "list_quotas",
     "list_schemas",
     "list_children",
     "read_tree",

@@ -42,7 +42,7 @@ fn of_members(facts: &Facts<'_>) -> Vec<Problem> {
     let (logs, silent) = (audit.peers(), audit.silent());
     let of_member = |node| {
         let (code, state, next_step) = if logs.get(&node)?.alarm.is_some() {
-            let next_step = "run `kvs audit head`, and find out whether that disk was copied or reset to an old image";
+            let next_step = "run `kvs audit head`, find out whether that disk was copied or reset to an old image, and then run `kvs audit acknowledge NODE`";
             (Code::AuditRewritten, "was replaced", next_step)
         } else if silent.contains_key(&node) {
             (Code::AuditSilent, "cannot be checked", "read the cause in the log of this node")

@@ -2,19 +2,22 @@
 
 use std::net::Ipv6Addr;
 
-use kvs_client::{AuditEntry, AuditHead, AuditPage, AuditPeer};
+use kvs_client::full::{AcknowledgeRequest, AcknowledgedRewrite};
+use kvs_client::{AuditEntry, AuditHead, AuditPage, AuditPeer, Page};
 use kvs_core::audit::{Entry, Event, Hash, KeyHash, KeyHasher, Outcome, SignedTreeHead, Subject};
-use kvs_core::{Key, NodeId, RecordId, UnixMillis};
+use kvs_core::{Key, NodeId, RecordId, UnixMillis, UserId};
+use kvs_runtime::audit::acknowledgement::{self, Rewrite};
 use kvs_runtime::node::Node;
 use kvs_storage::audit_log::{LogReader, ObservedLog, ProofError, PublicKey, hex};
 use kvs_storage::local;
 use kvs_storage::store::{Read, StoreError};
 
+use crate::http::handler::json_body;
 use crate::http::handler::query::{MAX_ITEMS, Query};
-use crate::http::handler::response::json;
-use crate::http::openapi::describe::{Description, count, switch, text};
+use crate::http::handler::response::{json, no_content};
+use crate::http::openapi::describe::{Description, count, response_with, switch, text};
 use crate::http::{Call, HandlerResult, Problem};
-use crate::operations::Error;
+use crate::operations::{Error, cluster};
 
 /// The largest integer that every JSON parser reads exactly.
 const MAX_NUMBER: usize = (1 << 53) - 1;
@@ -103,6 +106,58 @@ pub(crate) fn describe_head(operation: Description) -> Description {
         )
         .answers::<AuditHead>(200, "The tree head with its signature.")
         .refuses(&[404, 503])
+}
+
+/// `POST /api/audit/acknowledgements`.
+pub(crate) async fn acknowledge(call: Call) -> HandlerResult {
+    call.query.finish()?;
+    let AcknowledgeRequest { node } = json_body::read(&call)?;
+    cluster::acknowledge_rewrite(&call, &node).await?;
+    Ok(no_content())
+}
+
+pub(crate) fn describe_acknowledge(operation: Description) -> Description {
+    let about = "The node that gets the request must report `audit-rewritten` about the member, and reach it. All nodes keep \
+                 their evidence, and report any later rewrite.";
+    let done = "This node has ended its alarm, and the others do so within `sync_interval`.";
+    operation
+        .summary("Accepts the rewritten audit log of a member as it is now")
+        .details(about)
+        .takes_json::<AcknowledgeRequest>()
+        .answers_with(204, response_with(done, &[]))
+        .refuses(&[404, 409, 422, 503])
+}
+
+/// `GET /api/audit/acknowledgements`.
+pub(crate) async fn rewrites(call: Call) -> HandlerResult {
+    call.query.finish()?;
+    let peers = call.database().audit().peers();
+    let found = call.database().view(&call.caller, move |view| {
+        let of_peer = |node| acknowledgement::rewrites(view.read, node);
+        peers.into_keys().map(of_peer).collect::<Result<Vec<_>, _>>()
+    });
+    let items: Vec<_> = found.await?.iter().flatten().filter_map(view_rewrite).collect();
+    json(&Page { items, next: None })
+}
+
+pub(crate) fn describe_rewrites(operation: Description) -> Description {
+    operation
+        .summary("Lists this node's evidence of rewritten audit logs that were acknowledged")
+        .answers::<Page<AcknowledgedRewrite>>(200, "All of it, on one page.")
+}
+
+fn view_rewrite(Rewrite { log, acknowledgement }: &Rewrite) -> Option<AcknowledgedRewrite> {
+    let alarm = log.alarm.as_ref()?;
+    Some(AcknowledgedRewrite {
+        node: log.head.head.node.uuid(),
+        reason: alarm.why.to_string(),
+        detected: alarm.at.0,
+        acknowledged: acknowledgement.at.0,
+        user: acknowledgement.user.map(UserId::uuid),
+        via: acknowledgement.via.uuid(),
+        before: view_head(&log.head, &log.key),
+        after: view_head(&alarm.head, &alarm.key),
+    })
 }
 
 fn signed(node: &Node) -> Result<(SignedTreeHead, PublicKey), Problem> {
