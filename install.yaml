@@ -1423,7 +1423,7 @@ spec:
                         type: string
                     type: object
                   backup_schedule:
-                    description: "Schedule of backups, as five cron fields in UTC: minute, hour, day of the month, month, day of the week, such as `0 3 * * *`. Missed backups are made up for once. Default: backups only on request. Reloaded without a restart."
+                    description: "Schedule of backups, as five cron fields: minute, hour, day of the month, month, day of the week, such as `0 3 * * *`. They are in UTC unless a time zone precedes them, as in `CRON_TZ=Europe/Helsinki 0 3 * * *`. Missed backups are made up for once. Default: backups only on request. Reloaded without a restart."
                     type: string
                   backup_target:
                     description: "Location of backups: a folder, or `s3://bucket/prefix` (see `backup_s3`). Default: backups in `data_dir`, which are lost with the disk."
