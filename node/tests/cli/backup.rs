@@ -187,7 +187,7 @@ fn a_download_that_is_copied_back_is_listed_rolled_back_to_and_deleted() {
     let listed = node.run(["backup", "list"]);
     assert!(listed.contains(&name) && listed.contains("no manifest"), "{listed}");
     node.run(rollback);
-    assert_eq!(node.run(["get", "shop/limit"]), "10");
+    assert_eq!(node.run(["get", "shop/limit"]), "10\n");
     node.run(["backup", "delete", &file]);
     assert!(!copy.exists());
 }
