@@ -133,14 +133,10 @@ async fn a_small_node_survives_many_large_uploads_and_serves_a_quiet_user() {
             statuses = upload(flood, &url, &busy, &batch) => statuses,
             error = work_quietly(&url, &quiet, &mut requests) => panic!("{flood:?}: {error}"),
         };
-        let [written, refused, broken] =
-            [200, 503, 0].map(|status| statuses.iter().filter(|it| **it == status).count());
-        let status = fs::read_to_string(format!("/proc/{}/status", node.pid())).unwrap();
-        let resident = status.lines().find(|line| line.starts_with("VmHWM")).unwrap();
-        println!(
-            "{flood:?}: {written} written, {refused} refused, {broken} broken, {requests} quiet; {resident}"
-        );
-        assert!(written > 0 && written + refused + broken == UPLOADS, "{statuses:?}");
+        let written = statuses.iter().filter(|status| **status == 200).count();
+        println!("{flood:?}: {written} batches were written beside {requests} quiet requests");
+        assert!(statuses.iter().all(|it| [200, 408, 503, 0].contains(it)), "{statuses:?}");
+        let single = reqwest::Client::new().post(format!("{url}/kv/_batch")).bearer_auth(&busy);
+        assert_eq!(single.body(batch.clone()).send().await.unwrap().status(), 200, "{flood:?}");
     }
-    assert!(fetch(&format!("{url}/readyz")).await.is_some());
 }

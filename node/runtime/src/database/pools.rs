@@ -22,7 +22,7 @@ pub struct Pools {
     pub write_queue: Pool,
     /// In bytes. Large bodies of requests count too.
     pub responses: Pool,
-    /// Requests over HTTP/2 that wait for memory. Their connection keeps the beginning of their bodies meanwhile.
+    /// Requests that wait for memory with the beginning of their bodies: those over HTTP/2, and those without a length.
     #[doc(hidden)]
     pub waiting_uploads: Pool,
     /// Streams of changes and long polls.

@@ -72,7 +72,8 @@ pub(super) async fn read(
     Box::pin(async move {
         check_may_upload(database, route, caller)?;
         let cost = |length| cost(database, route, length);
-        let room = reserve(database, caller, is_stream, cost(upload.expected())).await?;
+        let has_begun = is_stream || !upload.received.is_empty();
+        let room = reserve(database, caller, has_begun, cost(upload.expected())).await?;
         timeout(time, upload.read_rest(&room)).await.map_err(too_slow)??;
         room.fit(cost(upload.received.len()));
         Ok((upload.received.into_bytes(), Some(room)))
@@ -108,10 +109,11 @@ fn cost(database: &Database, route: &Route, length: usize) -> usize {
     }
 }
 
+/// A body that `has_begun` to arrive takes some memory while it waits.
 async fn reserve(
     database: &Database,
     caller: &Caller,
-    is_stream: bool,
+    has_begun: bool,
     bytes: usize,
 ) -> Result<Room, Error> {
     let room = Room::new(database, caller.subject(), 0);
@@ -119,7 +121,7 @@ async fn reserve(
         return Ok(room);
     }
     let pools = database.pools();
-    let place = pools.waiting_uploads.try_take(caller.subject(), usize::from(is_stream));
+    let place = pools.waiting_uploads.try_take(caller.subject(), usize::from(has_begun));
     if place.is_none() {
         pools.responses.note_refusal();
         return Err(Error::ResponsesFull);
@@ -154,7 +156,7 @@ impl Upload<'_> {
         while self.received.len() <= bytes {
             let Some(frame) = self.body.frame().await else { return Ok(true) };
             if let Ok(data) = frame.map_err(|_error| Problem::IncompleteBody)?.into_data() {
-                self.received.push(data, self.length.unwrap_or(0));
+                self.received.push(data);
             }
             self.check_size(self.received.len())?;
         }
@@ -162,6 +164,7 @@ impl Upload<'_> {
     }
 
     async fn read_rest(&mut self, room: &Room) -> Result<(), Problem> {
+        self.received.expect(self.expected());
         loop {
             let due = self.received.len() + self.expected() / PACE_PARTS;
             if let Ok(ended) = timeout(PACE_INTERVAL, self.read_up_to(usize::MAX)).await {
@@ -182,13 +185,16 @@ struct BodyBuffer {
 }
 
 impl BodyBuffer {
-    /// `length` is that of the whole body, or 0 if it is unknown.
-    fn push(&mut self, data: Bytes, length: usize) {
-        if self.first.is_empty() && self.rest.is_empty() {
+    /// Avoids the copies of a growing buffer. What stays unused of it takes no memory.
+    fn expect(&mut self, length: usize) {
+        self.rest.reserve(length.saturating_sub(self.rest.len()));
+    }
+
+    fn push(&mut self, data: Bytes) {
+        if self.is_empty() {
             self.first = data;
         } else {
             if self.rest.is_empty() {
-                self.rest.reserve(length);
                 self.rest.extend_from_slice(&std::mem::take(&mut self.first));
             }
             self.rest.extend_from_slice(&data);
@@ -197,6 +203,10 @@ impl BodyBuffer {
 
     fn len(&self) -> usize {
         self.first.len() + self.rest.len()
+    }
+
+    fn is_empty(&self) -> bool {
+        self.len() == 0
     }
 
     fn into_bytes(self) -> Bytes {
