@@ -238,7 +238,7 @@ async fn a_rescue_file_does_not_publish_what_its_node_had_made_private() {
     first.wait_until_ready().await;
     let import = homes[0].attempt(["import", &status.kept_stores[1].path]);
     assert!(
-        String::from_utf8_lossy(&import.stderr).contains("hr/salary was private"),
+        String::from_utf8_lossy(&import.stderr).contains("hr/salary: it was private"),
         "{import:?}"
     );
     assert_eq!((import.status.code(), first.text("hr/salary").await), (Some(1), None));
