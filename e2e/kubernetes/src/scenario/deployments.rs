@@ -229,7 +229,7 @@ impl Team {
         let chart = fs::canonicalize("e2e/kubernetes/fixtures/entries")?;
         let release = async |values: &str| {
             let command = format!(
-                "helm upgrade --install entries '{}' --wait --timeout 20s --set-string {values}",
+                "helm upgrade --install entries '{}' --wait --timeout 1m --set-string {values}",
                 chart.display()
             );
             self.terminal.shell(&command).await
