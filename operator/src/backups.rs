@@ -4,9 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _};
-use kube::runtime::controller::{Action, Controller};
+use kube::runtime::controller::Action;
 use kube::runtime::events::EventType;
-use kube::runtime::watcher;
 use kube::{Error, ResourceExt as _};
 use kvs_client::BackupStarted;
 use kvs_client::full::{Backup, BackupStatus, Backups};
@@ -21,7 +20,7 @@ use crate::context::{self, Context};
 use crate::nodes::{ApiError, NodeApi, NodeError};
 use crate::objects;
 use crate::observe::{ClusterHandle, find_cluster};
-use crate::run::{MaybeReadable, ReconcileResult, api, for_readable, skip_unreadable};
+use crate::run::{ReconcileResult, controller_of, for_readable, in_turn};
 
 /// While a backup is running.
 const REQUEUE_ACTIVE: Duration = Duration::from_secs(1);
@@ -33,12 +32,11 @@ pub fn controller(
     namespace: &str,
     ctx: &Arc<Context>,
 ) -> impl Stream<Item = ReconcileResult> + Send + use<> {
-    Controller::new(
-        api::<MaybeReadable<KvsBackup>>(&ctx.client, namespace),
-        watcher::Config::default(),
-    )
-    .run(skip_unreadable(reconcile), for_readable(error_policy), ctx.clone())
-    .map(|result| result.map(drop).map_err(|error| error.to_string()))
+    let controller = controller_of::<KvsBackup>(ctx, namespace);
+    let reconcile = in_turn(controller.store(), reconcile);
+    controller
+        .run(reconcile, for_readable(error_policy), ctx.clone())
+        .map(|result| result.map(drop).map_err(|error| error.to_string()))
 }
 
 fn error_policy(backup: &KvsBackup, error: &Error, ctx: &Context) -> Action {

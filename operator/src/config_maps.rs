@@ -20,10 +20,9 @@ use std::time::Duration;
 use futures_util::{Stream, StreamExt as _};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{Patch, PatchParams};
-use kube::core::TypeMeta;
-use kube::runtime::controller::{Action, Controller};
+use kube::core::{PartialObjectMeta, TypeMeta};
+use kube::runtime::controller::Action;
 use kube::runtime::events::EventType;
-use kube::runtime::watcher;
 use kube::{Error, ResourceExt as _};
 use kvs_client::{ClientError, ErrorCode};
 use kvs_operator_core::config_map::{self, Copied, Deployed, ObjectStep, Store, Values};
@@ -41,11 +40,11 @@ use crate::api_error::{describe, error_chain, is_permanent, is_reportable, is_to
 use crate::context::{self, Context};
 use crate::lease_guard::LeaseExpired;
 use crate::objects;
-use crate::run::{MaybeReadable, ReconcileResult, api, for_readable, skip_unreadable};
+use crate::run::{ReconcileResult, api, controller_of, for_readable, in_turn, ours};
 
 /// Without a change. Changes are reported by watches.
 const REQUEUE_SETTLED: Duration = Duration::from_mins(10);
-/// While something has to be solved elsewhere.
+/// After a failure that passes by itself.
 const REQUEUE_WAITING: Duration = Duration::from_secs(5);
 /// After a permanent error of the API server, such as a policy.
 const REQUEUE_REFUSED: Duration = Duration::from_mins(1);
@@ -58,16 +57,15 @@ pub fn controller(
     namespace: &str,
     ctx: &Arc<Context>,
 ) -> impl Stream<Item = ReconcileResult> + Send + use<> {
-    let ours = watcher::Config::default().labels("app.kubernetes.io/managed-by=kvs-operator");
-    let all = api::<MaybeReadable<KvsConfigMap>>(&ctx.client, namespace);
-    let controller = Controller::new(all, watcher::Config::default());
+    let controller = controller_of::<KvsConfigMap>(ctx, namespace);
     let (connections, changed) = Connections::new(controller.store());
-    let applier = Arc::new(Applier::new());
+    let applier = Arc::new(Applier::default());
     let reconcile = move |map, ctx| reconcile(map, ctx, connections.clone(), applier.clone());
+    let reconcile = in_turn(controller.store(), reconcile);
     controller
-        .owns(api::<ConfigMap>(&ctx.client, namespace), ours)
+        .owns(api::<PartialObjectMeta<ConfigMap>>(&ctx.client, namespace), ours())
         .reconcile_on(changed)
-        .run(skip_unreadable(reconcile), for_readable(error_policy), ctx.clone())
+        .run(reconcile, for_readable(error_policy), ctx.clone())
         .map(|result| result.map(drop).map_err(|error| error.to_string()))
 }
 
@@ -111,6 +109,9 @@ enum SyncError {
     LeaseExpired(#[from] LeaseExpired),
     #[error("{}", .0.message)]
     NotReady(ReadyCondition),
+    /// Nothing is known yet. The connection triggers the `KvsConfigMap` once it has them.
+    #[error("the keys are being loaded")]
+    Loading,
 }
 
 impl From<ReadyCondition> for SyncError {
@@ -132,17 +133,20 @@ impl ConfigMapReconciler<'_> {
             Ok(Synced { ready, copied, deployed }) => {
                 (ready, Some((copied, deployed)), self.requeue_settled())
             }
-            Err(SyncError::NotReady(ready)) => (ready, None, REQUEUE_WAITING),
+            Err(SyncError::NotReady(ready)) => (ready, None, self.requeue_unready()),
             Err(SyncError::Node(error)) => {
                 self.connections.report(self.map, &error).await;
-                (unavailable(&self.map.spec.cluster, &error), None, REQUEUE_WAITING)
+                (unavailable(&self.map.spec.cluster, &error), None, self.requeue_unready())
             }
             Err(SyncError::Kubernetes(error)) if is_reportable(&error) => {
-                let again = if is_permanent(&error) { REQUEUE_REFUSED } else { REQUEUE_WAITING };
+                let again =
+                    if is_permanent(&error) { REQUEUE_REFUSED } else { self.requeue_unready() };
                 (refused(self.map, &error), None, again)
             }
             Err(SyncError::Kubernetes(error)) => return Err(error),
-            Err(SyncError::LeaseExpired(_)) => return Ok(Action::requeue(REQUEUE_WAITING)),
+            Err(SyncError::LeaseExpired(_) | SyncError::Loading) => {
+                return Ok(Action::requeue(REQUEUE_WAITING));
+            }
         };
         let status = config_map::deployed_status(self.map, &ready, synced, context::now());
         if self.map.status.as_ref() != Some(&status) {
@@ -153,10 +157,14 @@ impl ConfigMapReconciler<'_> {
 
     fn requeue_settled(&self) -> Duration {
         if config_map::is_polled(self.map) {
-            config_map::poll_interval(self.connections.polled())
+            config_map::poll_interval(self.connections.count(config_map::is_polled))
         } else {
             REQUEUE_SETTLED
         }
+    }
+
+    fn requeue_unready(&self) -> Duration {
+        config_map::retry_interval(self.connections.count(config_map::is_unready))
     }
 
     async fn sync(&self) -> Result<Synced, SyncError> {
@@ -256,7 +264,10 @@ impl ConfigMapReconciler<'_> {
         })?;
         let other_writer = self.connections.other_writer(source, self.map);
         let synced = if self.map.spec.source == ConfigSource::Files {
-            Box::pin(self.applier.sync(self.ctx, self.map, source, &object, other_writer)).await?
+            let is_folder = |map: &KvsConfigMap| map.spec.source == ConfigSource::Files;
+            let kept = config_map::plan_interval(self.connections.count(is_folder));
+            Box::pin(self.applier.sync(self.ctx, (self.map, &object), source, other_writer, kept))
+                .await?
         } else {
             Box::pin(entries::sync(self.ctx, self.map, source, &object, other_writer)).await?
         };
@@ -417,7 +428,7 @@ mod tests {
                 map: &map,
                 ctx: &ctx,
                 connections: &connections,
-                applier: &Applier::new(),
+                applier: &Applier::default(),
             };
             let object = reconciler.object().await.unwrap().unwrap();
             let data = config_map::data_of(map.spec.kind, &object);
@@ -473,7 +484,7 @@ mod tests {
         while !matches!(subscriber.next(&mut follow).await, SubscriberEvent::Loaded) {}
         copies.publish(&subscriber, |_name| true);
 
-        let applier = &Applier::new();
+        let applier = &Applier::default();
         let reconciler =
             ConfigMapReconciler { map: &map, ctx: &ctx, connections: &connections, applier };
         match Box::pin(reconciler.sync()).await {

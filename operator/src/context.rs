@@ -15,6 +15,7 @@ use crate::api_support::ApiSupport;
 use crate::inventory::Inventory;
 use crate::lease_guard::LeaseGuard;
 use crate::metrics::Metrics;
+use crate::turns::Turns;
 
 /// Kubernetes' limits for notes, and for other fields of an event, in bytes.
 const NOTE_MAX: usize = 1_024;
@@ -35,6 +36,7 @@ pub struct Context {
     /// Fields and kinds that the API server supports.
     pub api_support: ApiSupport,
     pub(crate) inventory: Inventory,
+    pub(crate) turns: Turns,
     environment: build::Environment,
     recorder: Recorder,
 }
@@ -64,6 +66,7 @@ impl Context {
             metrics,
             api_support: ApiSupport::default(),
             inventory: Inventory::default(),
+            turns: Turns::default(),
             recorder,
         }
     }

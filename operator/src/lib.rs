@@ -24,4 +24,5 @@ pub mod schedules;
 pub mod settings;
 pub mod steps;
 mod triggers;
+mod turns;
 pub mod users;

@@ -54,7 +54,7 @@ impl Default for Metrics {
         let leader = Gauge::default();
         let mut registry = Registry::with_prefix("kvs_operator");
         registry.register("looks", "Reconciliations, by kind of resource", reconciles.clone());
-        let text = "Reconciliations in progress. At most eight clusters at a time; others wait";
+        let text = "Reconciliations in progress, without those that wait for their turn";
         registry.register("looks_under_way", text, in_progress.clone());
         registry.register("steps", "Steps carried out, by operation", steps.clone());
         registry.register(

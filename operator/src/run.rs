@@ -13,10 +13,10 @@ use http::{HeaderValue, Method, Request, header};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::client::{Body, ClientBuilder};
-use kube::core::DeserializeGuard;
-use kube::runtime::controller::{self, Action, Controller};
+use kube::core::{DeserializeGuard, PartialObjectMeta};
+use kube::runtime::controller::{Action, Controller};
 use kube::runtime::events::EventType;
-use kube::runtime::reflector::{self, ObjectRef};
+use kube::runtime::reflector::{self, ObjectRef, Store};
 use kube::runtime::{WatchStreamExt as _, watcher};
 use kube::{Api, Client, Config, Resource, ResourceExt as _};
 use kvs_operator_core::build;
@@ -35,10 +35,11 @@ use crate::lease_guard::LeaseGuard;
 use crate::metrics::Metrics;
 use crate::reconcile::{error_policy, reconcile};
 use crate::settings::Settings;
+use crate::turns::Reconciled;
 use crate::{backups, config_maps, schedules, triggers, users};
 
-/// Clusters reconciled in parallel. Each one needs memory for all objects read.
-const CONCURRENCY: u16 = 16;
+/// The objects in one response when a watch begins. They are all in memory at once.
+const PAGE: u32 = 100;
 
 /// The operator cannot start.
 #[derive(Debug, Error)]
@@ -138,26 +139,19 @@ fn controller(
     ctx: &Arc<Context>,
 ) -> impl futures_util::Stream<Item = ReconcileResult> + Send + use<> {
     let client = &ctx.client;
-    let ours = watcher::Config::default().labels("app.kubernetes.io/managed-by=kvs-operator");
-    let clusters = api::<MaybeReadable<KvsCluster>>(client, namespace);
-    let (store, writer) = reflector::store();
-    // The managed fields of a cluster take more memory than all the rest, and nothing here reads them.
-    let changes = watcher(clusters, watcher::Config::default())
-        .modify(|cluster| cluster.meta_mut().managed_fields = None)
-        .reflect(writer);
-    let controller = Controller::for_stream(changes.applied_objects(), store);
+    let controller = controller_of::<KvsCluster>(ctx, namespace);
+    let reconcile = in_turn(controller.store(), reconcile);
     let lost = triggers::missing_identities(controller.store(), ctx.clone());
     let supporting =
-        KINDS.map(|kind| triggers::supporting_objects(ctx, namespace, kind, ours.clone()).boxed());
+        KINDS.map(|kind| triggers::supporting_objects(ctx, namespace, kind, ours()).boxed());
     // Pods are mapped by label: their owner is the `StatefulSet`.
     controller
-        .owns(api::<StatefulSet>(client, namespace), ours.clone())
-        .owns(api::<ConfigMap>(client, namespace), ours.clone())
+        .owns(api::<StatefulSet>(client, namespace), ours())
+        .owns(api::<PartialObjectMeta<ConfigMap>>(client, namespace), ours())
         .reconcile_on(select_all(supporting))
         .reconcile_on(lost)
-        .with_config(controller::Config::default().concurrency(CONCURRENCY))
-        .watches(api::<Pod>(client, namespace), ours, |pod: Pod| cluster_of(&pod))
-        .run(skip_unreadable(reconcile), for_readable(error_policy), ctx.clone())
+        .watches(api::<Pod>(client, namespace), ours(), |pod: Pod| cluster_of(&pod))
+        .run(reconcile, for_readable(error_policy), ctx.clone())
         .map(|result| result.map(drop).map_err(|error| error.to_string()))
 }
 
@@ -165,29 +159,59 @@ fn controller(
 /// would stop the whole watch.
 pub(crate) type MaybeReadable<K> = DeserializeGuard<K>;
 
-/// Reconciles valid objects, and records a warning for others.
-pub(crate) fn skip_unreadable<K, E, F>(
+/// A controller that is triggered by the objects of its kind.
+pub(crate) fn controller_of<K: Reconciled>(
+    ctx: &Context,
+    namespace: &str,
+) -> Controller<MaybeReadable<K>> {
+    let (store, writer) = reflector::store();
+    // The managed fields of an object take more memory than all the rest, and nothing here reads them.
+    let changes = watcher(api::<MaybeReadable<K>>(&ctx.client, namespace), everything())
+        .modify(|object| object.meta_mut().managed_fields = None)
+        .reflect(writer);
+    Controller::for_stream(changes.applied_objects(), store)
+}
+
+pub(crate) fn everything() -> watcher::Config {
+    watcher::Config::default().page_size(PAGE)
+}
+
+/// The objects that the operator has made.
+pub(crate) fn ours() -> watcher::Config {
+    everything().labels("app.kubernetes.io/managed-by=kvs-operator")
+}
+
+/// Reconciles a valid object as it is once its [turn](crate::turns) has come, and records a warning for others.
+pub(crate) fn in_turn<K, E, F>(
+    all: Store<MaybeReadable<K>>,
     reconcile: impl Fn(Arc<K>, Arc<Context>) -> F + Clone + Send + Sync + 'static,
 ) -> impl Fn(Arc<MaybeReadable<K>>, Arc<Context>) -> BoxFuture<'static, Result<Action, E>>
 where
-    K: Resource<DynamicType = ()> + Clone + Send + Sync + 'static,
+    K: Reconciled,
     F: Future<Output = Result<Action, E>> + Send + 'static,
     E: 'static,
 {
     move |of, ctx| {
-        let reconcile = reconcile.clone();
+        let (all, reconcile) = (all.clone(), reconcile.clone());
+        // Each future below is in a box, so that it takes no memory during the wait.
         Box::pin(async move {
-            match &of.0 {
-                Ok(read) => reconcile(Arc::new(read.clone()), ctx).await,
+            let _turn = match &of.0 {
+                Ok(read) => ctx.turns.of_object(read).await,
                 Err(why) => {
                     if let Cow::Borrowed(kind) = K::kind(&()) {
                         ctx.metrics.count_error(kind, "unreadable");
                     }
                     let note =
                         format!("this operator cannot read the object and ignores it: {why}");
-                    ctx.record_event(&*of, EventType::Warning, "Unreadable", note).await;
-                    Ok(Action::await_change())
+                    Box::pin(ctx.record_event(&*of, EventType::Warning, "Unreadable", note)).await;
+                    return Ok(Action::await_change());
                 }
+            };
+            let newest = all.get(&ObjectRef::from_obj(&*of));
+            let newest = newest.and_then(|of| of.0.as_ref().ok().cloned().map(Arc::new));
+            match newest {
+                Some(object) => Box::pin(reconcile(object, ctx)).await,
+                None => Ok(Action::await_change()),
             }
         })
     }
@@ -254,6 +278,7 @@ mod tests {
     use std::sync::Mutex;
 
     use axum::extract::ConnectInfo;
+    use futures_util::FutureExt as _;
     use http::StatusCode;
     use kube::api::{EvictParams, ObjectList};
     use rustls::crypto::aws_lc_rs;
@@ -287,17 +312,45 @@ mod tests {
             serde_json::from_value(clusters()).unwrap();
         let no_server = async |_: Request<Body>| Err("there is no API server".into());
         let ctx = Arc::new(test_context(no_server));
-        let reconcile = skip_unreadable(|of: Arc<KvsCluster>, _ctx| async move {
+        let (all, mut writer) = reflector::store();
+        let reconcile = in_turn(all, |of: Arc<KvsCluster>, _ctx| async move {
             assert_eq!(of.name_any(), "db");
             Ok::<_, Infallible>(Action::requeue(std::time::Duration::from_secs(7)))
         });
         let mut actions = Vec::new();
         for of in read.items {
+            writer.apply_watcher_event(&watcher::Event::Apply(of.clone()));
             actions.push(reconcile(Arc::new(of), ctx.clone()).await.unwrap());
         }
         let again = Action::requeue(std::time::Duration::from_secs(7));
         assert_eq!(actions, [Action::await_change(), again]);
         assert!(ctx.metrics.text().contains("unreadable"));
+    }
+
+    #[tokio::test]
+    async fn an_object_is_reconciled_as_it_is_after_the_wait() {
+        let ctx = Arc::new(test_context(async |_| Err("there is no API server".into())));
+        let version = |generation: i64| {
+            let mut cluster = clusters()["items"][1].take();
+            cluster["metadata"]["generation"] = generation.into();
+            serde_json::from_value::<MaybeReadable<KvsCluster>>(cluster).unwrap()
+        };
+        let (all, mut writer) = reflector::store();
+        let reconcile = in_turn(all, |of: Arc<KvsCluster>, _ctx| async move {
+            Err::<Action, _>(of.metadata.generation)
+        });
+        for (change, expected) in [
+            (watcher::Event::Apply(version(2)), Err(Some(2))),
+            (watcher::Event::Delete(version(2)), Ok(Action::await_change())),
+        ] {
+            writer.apply_watcher_event(&watcher::Event::Apply(version(1)));
+            let others = ctx.turns.take("KvsCluster", 1).await;
+            let mut waiting = reconcile(Arc::new(version(1)), ctx.clone());
+            assert!((&mut waiting).now_or_never().is_none());
+            writer.apply_watcher_event(&change);
+            drop(others);
+            assert_eq!(waiting.await, expected);
+        }
     }
 
     /// The client's address for each request that a server received.

@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _};
 use kube::api::{DeleteParams, DynamicObject, ListParams, PostParams};
-use kube::runtime::controller::{Action, Controller};
+use kube::runtime::controller::Action;
 use kube::runtime::events::EventType;
-use kube::runtime::watcher;
 use kube::{Api, Error, ResourceExt as _};
 use kvs_operator_core::crd::{KvsBackup, KvsBackupSchedule};
 use kvs_operator_core::schedule::{SCHEDULE, ScheduleDecision, decide, refused};
@@ -16,7 +15,7 @@ use serde_json::Value;
 use crate::api_error::{describe, is_reportable};
 use crate::context::{self, Context};
 use crate::objects::{self, ignore_not_found};
-use crate::run::{MaybeReadable, ReconcileResult, api, for_readable, skip_unreadable};
+use crate::run::{ReconcileResult, api, controller_of, for_readable, in_turn, ours};
 
 const REQUEUE_ERROR: Duration = Duration::from_secs(5);
 /// After a permanent error, such as a policy.
@@ -27,11 +26,11 @@ pub fn controller(
     namespace: &str,
     ctx: &Arc<Context>,
 ) -> impl Stream<Item = ReconcileResult> + Send + use<> {
-    let ours = watcher::Config::default().labels("app.kubernetes.io/managed-by=kvs-operator");
-    let all = api::<MaybeReadable<KvsBackupSchedule>>(&ctx.client, namespace);
-    Controller::new(all, watcher::Config::default())
-        .owns(api::<KvsBackup>(&ctx.client, namespace), ours)
-        .run(skip_unreadable(reconcile), for_readable(error_policy), ctx.clone())
+    let controller = controller_of::<KvsBackupSchedule>(ctx, namespace);
+    let reconcile = in_turn(controller.store(), reconcile);
+    controller
+        .owns(api::<KvsBackup>(&ctx.client, namespace), ours())
+        .run(reconcile, for_readable(error_policy), ctx.clone())
         .map(|result| result.map(drop).map_err(|error| error.to_string()))
 }
 

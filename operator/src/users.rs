@@ -10,10 +10,9 @@ use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _};
 use kube::api::{Patch, PatchParams};
-use kube::runtime::controller::{Action, Config, Controller};
+use kube::runtime::controller::Action;
 use kube::runtime::events::EventType;
 use kube::runtime::reflector::{ObjectRef, Store};
-use kube::runtime::watcher;
 use kube::{Api, Error, ResourceExt as _};
 use kvs_operator_core::crd::{KvsCluster, KvsUser};
 use kvs_operator_core::ready::ReadyCondition;
@@ -32,34 +31,32 @@ use crate::context::{self, Context};
 use crate::nodes::{self, AUTH_DISABLED, ApiError};
 use crate::objects;
 use crate::observe::{ClusterHandle, find_cluster};
-use crate::run::{MaybeReadable, ReconcileResult, api, for_readable, skip_unreadable};
+use crate::run::{
+    MaybeReadable, ReconcileResult, api, controller_of, everything, for_readable, in_turn,
+};
 
 /// Interval for noticing changes on the cluster or of the Secret.
 const REQUEUE_SETTLED: Duration = Duration::from_mins(1);
 /// While a user waits for something.
 const REQUEUE_WAITING: Duration = Duration::from_secs(5);
 const REQUEUE_STEP: Duration = Duration::from_millis(100);
-/// Users reconciled in parallel. A change of a cluster triggers all of its users, and each reads all groups.
-const CONCURRENCY: u16 = 32;
 
 /// Runs the controller for a namespace, or for all.
 pub fn controller(
     namespace: &str,
     ctx: &Arc<Context>,
 ) -> impl Stream<Item = ReconcileResult> + Send + use<> {
-    let users = api::<MaybeReadable<KvsUser>>(&ctx.client, namespace);
-    let controller = Controller::new(users, watcher::Config::default());
+    let controller = controller_of::<KvsUser>(ctx, namespace);
     let all = controller.store();
     let affected = move |cluster: MaybeReadable<KvsCluster>| {
         let found = all.state_filter(|user| matches!((&user.0, &cluster.0), (Ok(user), Ok(cluster)) if user::is_affected_by(user, cluster)));
         found.into_iter().map(|user| ObjectRef::from_obj(&*user))
     };
     let all = controller.store();
-    let reconcile = move |user, ctx| reconcile(user, all.clone(), ctx);
+    let reconcile = in_turn(all.clone(), move |user, ctx| reconcile(user, all.clone(), ctx));
     controller
-        .with_config(Config::default().concurrency(CONCURRENCY))
-        .watches(api(&ctx.client, namespace), watcher::Config::default(), affected)
-        .run(skip_unreadable(reconcile), for_readable(error_policy), ctx.clone())
+        .watches(api(&ctx.client, namespace), everything(), affected)
+        .run(reconcile, for_readable(error_policy), ctx.clone())
         .map(|result| result.map(drop).map_err(|error| error.to_string()))
 }
 

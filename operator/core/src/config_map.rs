@@ -15,12 +15,15 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use kvs_types::scope::MAX_SCOPES;
 use kvs_types::{Key, ScopeSet};
 
 use crate::crd::{ConfigItem, ConfigSource, KvsConfigMap, ObjectKind, Site};
 use crate::ready::ReadyCondition;
 
 pub use self::object::{HASH, ObjectStep, Store, check_type, data_of, next, release};
+#[doc(hidden)]
+pub use self::status::is_unready;
 pub use self::status::{Deployed, deployed_status, status};
 pub use self::timestamps::{Position, Timestamps};
 pub use self::writers::{SiteDeployment, other_owner, other_writer};
@@ -69,8 +72,10 @@ pub fn scopes<'a>(maps: impl IntoIterator<Item = &'a KvsConfigMap>) -> Vec<Strin
         }
         let writes = if spec.source == ConfigSource::Cluster { &[] } else { WRITE };
         for right in READ.iter().chain(writes) {
-            all.insert(format!("{right}:{}", spec.prefix));
-            wide.insert((*right).to_owned());
+            if all.len() <= MAX_SCOPES {
+                all.insert(format!("{right}:{}", spec.prefix));
+            }
+            wide.insert(*right);
         }
     }
     // A user can have a limited number of scopes.
@@ -83,6 +88,19 @@ pub fn scopes<'a>(maps: impl IntoIterator<Item = &'a KvsConfigMap>) -> Vec<Strin
 pub fn poll_interval(objects: usize) -> Duration {
     let seconds = u64::try_from(objects).unwrap_or(u64::MAX).saturating_mul(2);
     Duration::from_secs(seconds.clamp(4, 60))
+}
+
+/// Interval for trying again while so many are [unready](is_unready). All together try about 20 times a second at most.
+#[doc(hidden)]
+pub fn retry_interval(unready: usize) -> Duration {
+    Duration::from_secs(u64::try_from(unready / 20).unwrap_or(u64::MAX).clamp(5, 60))
+}
+
+/// Interval for planning files again although neither they nor their keys have changed, which finds changes of schemas, modes
+/// and quotas. Each plan takes a process, so all folders together get one a second.
+#[doc(hidden)]
+pub fn plan_interval(folders: usize) -> Duration {
+    Duration::from_secs(u64::try_from(folders).unwrap_or(u64::MAX).max(60))
 }
 
 /// Whether the object has to be polled.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
-use kvs_client::{Client, http_client};
+use kvs_client::Client;
 use kvs_operator_core::crd::TlsMode;
 use kvs_operator_core::names::CLIENT_PORT;
 use kvs_operator_core::ready::ReadyCondition;
@@ -23,7 +23,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Streams send heartbeats more often.
 const READ_TIMEOUT: Duration = Duration::from_secs(45);
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Access {
     /// Of the Service, whose host name the certificate has.
     url: String,
@@ -68,19 +68,18 @@ impl Access {
             })
         });
         let tls = tls.transpose()?;
-        let builder = || {
-            let builder = reqwest::Client::builder()
-                .no_proxy()
-                .redirect(Policy::none())
-                .connect_timeout(CONNECT_TIMEOUT)
-                .read_timeout(READ_TIMEOUT)
-                .resolve(&self.host, self.address);
-            match &tls {
-                Some(tls) => builder.tls_backend_preconfigured(tls.clone()),
-                None => builder,
-            }
+        let builder = reqwest::Client::builder()
+            .no_proxy()
+            .redirect(Policy::none())
+            .connect_timeout(CONNECT_TIMEOUT)
+            .read_timeout(READ_TIMEOUT)
+            .resolve(&self.host, self.address);
+        let builder = match tls {
+            Some(tls) => builder.tls_backend_preconfigured(tls),
+            // Otherwise each client would load all authorities of the system.
+            None => builder.tls_certs_only([]),
         };
-        let http = http_client(&self.url, builder).map_err(|error| refused(error.to_string()))?;
+        let http = builder.build().map_err(|error| refused(error.to_string()))?;
         Ok(Client::with_http(&self.url, self.token.as_deref(), http)?)
     }
 }

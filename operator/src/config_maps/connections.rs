@@ -13,7 +13,7 @@ use kvs_client::{
     Acceptance, Client, ClientError, Follow, FollowEvent, Subscriber, SubscriberEvent,
 };
 use kvs_operator_core::config_map::{self, Timestamps, USER};
-use kvs_operator_core::crd::{KvsConfigMap, Site};
+use kvs_operator_core::crd::{ConfigSource, KvsConfigMap, Site};
 use kvs_operator_core::ready::ReadyCondition;
 use tokio::sync::Mutex as AsyncMutex;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
@@ -23,8 +23,8 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-use super::copies::{Copies, Current};
-use super::pods::{self, Pods};
+use super::copies::{self, Copies, Current};
+use super::pods::{self, Pods, RecentNode};
 use super::values::Keys;
 use super::{SyncError, instances};
 use crate::context::{self, Context};
@@ -41,8 +41,6 @@ const BATCH_TIME: Duration = Duration::from_millis(100);
 const RETRY: Duration = Duration::from_secs(4);
 /// How often to check whether the cluster still has a `KvsConfigMap`.
 const IDLE_CHECK: Duration = Duration::from_mins(1);
-/// It includes the 10 seconds in which a node has to prove that its batches are whole.
-const LOAD_TIMEOUT: Duration = Duration::from_secs(30);
 /// Seconds for which a node may wait for what was read before. Between nodes in contact, that takes milliseconds.
 const SESSION_WAIT: u32 = 1;
 
@@ -93,6 +91,7 @@ pub(super) struct Source {
     pub(super) store: config_map::Store,
     pub(super) site: Option<Site>,
     pub(super) copies: Arc<Copies>,
+    pub(super) recent_node: Arc<RecentNode>,
     /// Cancelled once the connection is no longer usable.
     end: CancellationToken,
 }
@@ -108,14 +107,11 @@ impl Source {
         map: &KvsConfigMap,
     ) -> Result<(Keys, Arc<Current>), SyncError> {
         let client = self.client().with_session_wait(SESSION_WAIT).with_optional_session();
-        let current = Box::pin(timeout(LOAD_TIMEOUT, self.copies.current(&client, map)));
+        let current = Box::pin(timeout(Copies::LOAD_TIMEOUT, self.copies.current(&client, map)));
         // A read from a frozen node must not delay the next connection.
         let text = match self.end.run_until_cancelled(current).await {
             Some(Ok(current)) => return current,
-            Some(Err(_elapsed)) => format!(
-                "the node of {} has not delivered the keys; it may be cut off",
-                map.spec.cluster
-            ),
+            Some(Err(_elapsed)) => return Err(copies::undelivered(map).into()),
             None => format!("the connection to {} has ended", map.spec.cluster),
         };
         Err(ReadyCondition::not_ready("ClusterUnreachable", text).into())
@@ -130,9 +126,9 @@ impl Connections {
         (Arc::new(Self { maps, changed, clusters: Mutex::default() }), changes)
     }
 
-    /// Number of `KvsConfigMap`s whose objects are polled.
-    pub(super) fn polled(&self) -> usize {
-        self.maps.state_filter(|map| map.0.as_ref().is_ok_and(config_map::is_polled)).len()
+    /// The number of such `KvsConfigMap`s, of all clusters.
+    pub(super) fn count(&self, is_it: impl Fn(&KvsConfigMap) -> bool) -> usize {
+        self.maps.state_filter(|map| map.0.as_ref().is_ok_and(&is_it)).len()
     }
 
     /// See [`config_map::other_writer`].
@@ -260,7 +256,7 @@ impl Connections {
         let mut tasks = JoinSet::new();
         tasks.spawn(follower.run(follow));
         Ok(Connection {
-            source: Source { client, token, store, site, copies, end },
+            source: Source { client, token, store, site, copies, recent_node: Arc::default(), end },
             scopes,
             _tasks: tasks,
         })
@@ -281,7 +277,11 @@ async fn open(follow: &mut Follow, copies: &Copies) -> Result<(), ClientError> {
 }
 
 fn maps_of(maps: &Maps, cluster: &ClusterName) -> Vec<Arc<MaybeReadable<KvsConfigMap>>> {
-    maps.state_filter(|map| map.0.as_ref().is_ok_and(|map| ClusterName::of(map) == *cluster))
+    let is_of_cluster = |map: &KvsConfigMap| {
+        map.spec.cluster == cluster.name
+            && map.metadata.namespace.as_deref().unwrap_or_default() == cluster.namespace
+    };
+    maps.state_filter(|map| map.0.as_ref().is_ok_and(is_of_cluster))
 }
 
 /// The store of a node.
@@ -359,39 +359,41 @@ impl Follower {
         loop {
             let before = state(&subscriber);
             tokio::select! {
-                event = events.next_for(&mut subscriber) => {
-                    let Some(concerned) = self.apply(event, &subscriber) else { break };
-                    if due.is_empty() {
-                        next = next.max(Instant::now() + BATCH_TIME);
-                    }
-                    due.extend(concerned);
-                    if state(&subscriber) != before {
-                        due.extend(self.select(|_map| true));
-                    }
-                    if let Some(stream) = events.stream() {
-                        subscriber.answer_roll_calls(stream, |instance| self.instances(&due, instance));
-                    }
-                }
-                () = sleep_until(next), if !due.is_empty() => {
-                    self.copies.publish(&subscriber, |name| due.iter().any(|map| map.name == name));
-                    self.trigger(due.drain());
-                    next = Instant::now() + INTERVAL;
-                }
-                () = self.copies.reselected.notified() => {
-                    // Many are added together at the start, and each new selection begins a load.
-                    sleep(BATCH_TIME).await;
-                    subscriber.select(self.copies.selection());
-                    self.copies.publish(&subscriber, |_name| false);
-                }
-                () = self.end.cancelled() => break,
-                _ = idle_check.tick() => {
-                    let names: HashSet<_> = self.select(|_map| true).map(|map| map.name).collect();
-                    self.copies.retain(|name| names.contains(name));
-                    if names.is_empty() {
-                        break;
-                    }
-                }
-            }
+                           event = events.next_for(&mut subscriber) => {
+                               let Some(concerned) = self.apply(event, &subscriber) else { break };
+                               if due.is_empty() {
+                                   next = next.max(Instant::now() + BATCH_TIME);
+                               }
+                               due.extend(concerned);
+                               if state(&subscriber) != before {
+                                   due.extend(self.select(|_map| true));
+                               }
+                               if let Some(stream) = events.stream() {
+                                   subscriber.answer_roll_calls(stream, |instance| self.instances(&due, instance));
+                               }
+                           }
+                           () = sleep_until(next), if !due.is_empty() => {
+                               let names: HashSet<&str> = due.iter().map(|map| map.name.as_str()).collect();
+            self.copies.publish(&subscriber, |name| names.contains(name));
+                               self.trigger(due.drain());
+                               next = Instant::now() + INTERVAL;
+                           }
+                           () = self.copies.reselected.notified() => {
+                               // Many are added together at the start, and each new selection begins a load.
+                               sleep(BATCH_TIME).await;
+                               subscriber.select(self.copies.selection());
+                               let loaded = self.copies.publish(&subscriber, |_name| false);
+                               self.trigger(self.select(|map| loaded.contains(&map.name_any())));
+                           }
+                           () = self.end.cancelled() => break,
+                           _ = idle_check.tick() => {
+                               let names: HashSet<_> = self.select(|_map| true).map(|map| map.name).collect();
+                               self.copies.retain(|name| names.contains(name));
+                               if names.is_empty() {
+                                   break;
+                               }
+                           }
+                       }
         }
         subscriber.select(self.copies.selection());
         drop(subscriber);
@@ -406,7 +408,7 @@ impl Follower {
         match event {
             SubscriberEvent::Loaded => {
                 self.copies.publish(subscriber, |_name| false);
-                return Some(self.select(|_map| true).collect());
+                return Some(self.select(|map| map.spec.source != ConfigSource::Files).collect());
             }
             SubscriberEvent::Changed(keys) if !keys.is_empty() => {
                 return Some(
@@ -511,6 +513,7 @@ pub(super) mod tests {
             },
             site: None,
             copies: Arc::default(),
+            recent_node: Arc::default(),
             end: CancellationToken::new(),
         };
         connections.attempt(&ClusterName::of(map)).lock().await.connection =

@@ -1,13 +1,16 @@
 //! The values of the `KvsConfigMap`s of a cluster, which one subscriber keeps current. It outlasts a connection, so that the
 //! next node cannot take an object back to an older state.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use kube::ResourceExt as _;
 use kvs_client::{Acceptance, Client, Selection, Stored, Subscriber};
 use kvs_operator_core::crd::KvsConfigMap;
+use kvs_operator_core::ready::ReadyCondition;
 use tokio::sync::{Mutex, Notify, watch};
+use tokio::time::Instant;
 
 use super::SyncError;
 use super::values::{self, Keys};
@@ -23,8 +26,16 @@ pub(super) struct Copies {
 
 struct Entry {
     selection: Selection,
-    /// `None` until the present connection has loaded the selection.
-    current: Option<Arc<Current>>,
+    /// Until the present connection has loaded the selection, the time since which it is awaited.
+    current: Result<Arc<Current>, Instant>,
+}
+
+impl Entry {
+    fn unload(&mut self) {
+        if self.current.is_ok() {
+            self.current = Err(Instant::now());
+        }
+    }
 }
 
 /// The present content of one `KvsConfigMap`.
@@ -49,6 +60,9 @@ impl Default for Copies {
 }
 
 impl Copies {
+    /// It includes the 10 seconds in which a node has to prove that its batches are whole.
+    pub(super) const LOAD_TIMEOUT: Duration = Duration::from_secs(30);
+
     /// What has become of the last values of a `KvsConfigMap`; `None` if it is not followed.
     pub(super) fn acceptance(&self, name: &str) -> Option<Acceptance> {
         let current = self.entries.borrow().get(name)?.current.clone();
@@ -64,23 +78,32 @@ impl Copies {
 
     /// Makes all wait for a new load, since the next connection may have other rights.
     pub(super) fn reload(&self, subscriber: &mut Subscriber) {
-        self.entries
-            .send_modify(|entries| entries.values_mut().for_each(|entry| entry.current = None));
+        self.entries.send_modify(|entries| entries.values_mut().for_each(Entry::unload));
         subscriber.select(self.selection());
         subscriber.reload();
     }
 
-    /// Takes the values of the `KvsConfigMap`s that have changed, and of those that have none yet.
-    pub(super) fn publish(&self, subscriber: &Subscriber, has_changed: impl Fn(&str) -> bool) {
+    /// Takes the values of the `KvsConfigMap`s that have changed, and of those that have none yet. Returns the names of both.
+    pub(super) fn publish(
+        &self,
+        subscriber: &Subscriber,
+        has_changed: impl Fn(&str) -> bool,
+    ) -> HashSet<String> {
+        let mut published = HashSet::new();
         self.entries.send_modify(|entries| {
-            for (name, Entry { selection, current }) in entries {
-                if current.is_none() || has_changed(name) {
-                    *current = subscriber
-                        .has_loaded(selection)
-                        .then(|| Current::of(subscriber, selection).into());
+            for (name, entry) in entries {
+                if entry.current.is_ok() && !has_changed(name) {
+                    continue;
+                }
+                if subscriber.has_loaded(&entry.selection) {
+                    entry.current = Ok(Current::of(subscriber, &entry.selection).into());
+                    published.insert(name.clone());
+                } else {
+                    entry.unload();
                 }
             }
         });
+        published
     }
 
     /// Forgets the values of all other `KvsConfigMap`s.
@@ -102,34 +125,34 @@ impl Copies {
         let keys = values::read(client, map).await.and_then(|read| Ok(Keys::new(map, &read)?));
         let keys = self.unless_too_large(map, keys)?;
         if !self.follows(map) {
-            let entry = Entry { selection: values::selection(map), current: None };
+            let entry = Entry { selection: values::selection(map), current: Err(Instant::now()) };
             self.entries.send_modify(|entries| drop(entries.insert(map.name_any(), entry)));
             self.reselected.notify_one();
         }
         Ok(keys)
     }
 
-    /// Waits until the subscriber has the keys. New ones are read first, since a stream cannot stop at the size of an object.
+    /// The keys that the subscriber has. New ones are read first, since a stream cannot stop at the size of an object.
+    ///
+    /// It does not wait for their load, which could then begin for only a few `KvsConfigMap`s at a time.
     pub(super) async fn current(
         &self,
         client: &Client,
         map: &KvsConfigMap,
     ) -> Result<(Keys, Arc<Current>), SyncError> {
-        let mut entries = self.entries.subscribe();
-        loop {
-            if !self.follows(map) {
-                self.read(client, map).await?;
-            }
-            let current = entries
-                .borrow_and_update()
-                .get(&map.name_any())
-                .and_then(|entry| entry.current.clone());
-            if let Some(current) = current {
+        if !self.follows(map) {
+            self.read(client, map).await?;
+        }
+        let current = self.entries.borrow().get(&map.name_any()).map(|entry| entry.current.clone());
+        match current {
+            Some(Ok(current)) => {
                 let keys = Keys::new(map, &current.values).map_err(SyncError::from);
-                return Ok((self.unless_too_large(map, keys)?, current));
+                Ok((self.unless_too_large(map, keys)?, current))
             }
-            // This cannot fail, since `self` has the sender.
-            let _ = entries.changed().await;
+            Some(Err(since)) if since.elapsed() > Self::LOAD_TIMEOUT => {
+                Err(undelivered(map).into())
+            }
+            _ => Err(SyncError::Loading),
         }
     }
 
@@ -151,6 +174,12 @@ impl Copies {
         }
         keys
     }
+}
+
+pub(super) fn undelivered(map: &KvsConfigMap) -> ReadyCondition {
+    let cluster = &map.spec.cluster;
+    let text = format!("the node of {cluster} has not delivered the keys; it may be cut off");
+    ReadyCondition::not_ready("ClusterUnreachable", text)
 }
 
 impl Current {
@@ -226,9 +255,14 @@ pub(super) mod tests {
         copies.read(&client, &map).await.unwrap();
         copies.reload(&mut subscriber);
         copies.publish(&subscriber, |_name| true);
-        assert!(copies.current(&client, &map).now_or_never().is_none());
+        assert!(matches!(copies.current(&client, &map).await, Err(SyncError::Loading)));
+        tokio::time::pause();
+        tokio::time::advance(Copies::LOAD_TIMEOUT * 2).await;
+        tokio::time::resume();
+        copies.reload(&mut subscriber);
+        assert!(matches!(copies.current(&client, &map).await, Err(SyncError::NotReady(_))));
         while !matches!(subscriber.next(&mut follow).await, SubscriberEvent::Loaded) {}
-        copies.publish(&subscriber, |_name| false);
+        assert!(copies.publish(&subscriber, |_name| false).contains("web"));
         let (keys, current) = copies.current(&client, &map).await.unwrap();
         assert_eq!(keys.values, [("db/host".to_owned(), b"new".to_vec())].into());
         assert_eq!(keys.timestamps, [("db/host".to_owned(), 2)].into());

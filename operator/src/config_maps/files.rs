@@ -1,50 +1,51 @@
 //! `source: files`: deploys an object as `kvs apply` deploys a folder.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use kube::ResourceExt as _;
 use kube::runtime::events::EventType;
 use kvs_cli::deploy::unattended::{Outcome, Permitted, Provider, Report, Request};
 use kvs_client::Client;
+use kvs_operator_core::build::hash;
 use kvs_operator_core::config_map::{self, Copied, Deployed};
 use kvs_operator_core::crd::{KvsConfigMap, ObjectKind};
 use kvs_operator_core::ready::ReadyCondition;
 use kvs_system::task::spawn_blocking;
 use serde_json::{Value, json};
-use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-use super::access::Access;
 use super::connections::Source;
 use super::worker::{self, Job};
-use super::{RETRYING, SyncError, Synced, deployment, pods, reversals};
+use super::{RETRYING, SyncError, Synced, deployment, reversals};
 use crate::context::Context;
 
-/// For how long an outcome is used again. Changes of schemas, modes and quotas are noticed only after this time.
-const REMEMBERED: Duration = Duration::from_mins(1);
 /// The bytes of a message. An event can have no more.
 const MAX_MESSAGE: usize = 1_000;
 
+#[derive(Default)]
 pub(super) struct Applier {
-    workers: Arc<Semaphore>,
-    /// Objects are polled every few seconds, which is not worth a process. The key has all that an outcome follows from.
-    outcomes: Mutex<HashMap<String, (Instant, Report)>>,
+    /// Objects are polled every few seconds, which is not worth a process. The key is the uid of the `KvsConfigMap`.
+    outcomes: Mutex<HashMap<Option<String>, Remembered>>,
+}
+
+struct Remembered {
+    /// The hash of all that the outcome follows from, except for schemas, modes and quotas.
+    basis: String,
+    until: Instant,
+    report: Report,
 }
 
 impl Applier {
-    pub(super) fn new() -> Self {
-        Self { workers: Arc::new(Semaphore::new(worker::CONCURRENCY)), outcomes: Mutex::default() }
-    }
-
+    /// An outcome that has changed nothing is used again for the time `kept`.
     pub(super) async fn sync(
         &self,
         ctx: &Context,
-        map: &KvsConfigMap,
+        (map, object): (&KvsConfigMap, &Value),
         source: &Source,
-        object: &Value,
         other_writer: Option<ReadyCondition>,
+        kept: Duration,
     ) -> Result<Synced, SyncError> {
         let (client, prefix) = (source.client().with_optional_session(), &map.spec.prefix);
         let mut delivery = deployment::delivery(&client, prefix).await?.ok_or_else(|| {
@@ -57,21 +58,23 @@ impl Applier {
             other_writer.or_else(|| deployment::other_owner(source.site.as_ref(), map, &delivery));
         let request = request(map, other_writer.is_none());
         let version = &object["metadata"]["resourceVersion"];
-        let basis = json!([
-            map.uid(),
+        let basis = hash(&json!([
             map.metadata.generation,
             request,
             version,
             delivery.current,
             delivery.drifted,
             Vec::from_iter(delivery.holds().map(|hold| &hold.id))
-        ])
-        .to_string();
-        let known = self.outcomes().get(&basis).map(|(_, report)| report.clone());
+        ]));
+        let known = self
+            .outcomes()
+            .get(&map.uid())
+            .filter(|it| it.basis == basis)
+            .map(|it| it.report.clone());
         let Report { outcome, holds } = if let Some(known) = known {
             known
         } else {
-            let (report, node) = Box::pin(self.run(ctx, (map, object), source, request)).await?;
+            let (report, node) = Box::pin(Self::run(ctx, (map, object), source, request)).await?;
             match &report.outcome {
                 Outcome::Equal { deployment, changed, .. }
                     if *changed || *deployment != delivery.current =>
@@ -81,7 +84,10 @@ impl Applier {
                     delivery = after;
                 }
                 Outcome::Failed(_) => {}
-                _ => drop(self.outcomes().insert(basis, (Instant::now(), report.clone()))),
+                _ => {
+                    let (until, report) = (Instant::now() + kept, report.clone());
+                    self.outcomes().insert(map.uid(), Remembered { basis, until, report });
+                }
             }
             report
         };
@@ -119,22 +125,18 @@ impl Applier {
 
     /// Also returns a client of the node that the worker has used.
     async fn run(
-        &self,
         ctx: &Context,
         (map, object): (&KvsConfigMap, &Value),
         source: &Source,
         request: Request,
     ) -> Result<(Report, Client), SyncError> {
+        let (access, client) = source.recent_node.find(ctx, map, source.token.as_deref()).await?;
+        let turn = ctx.turns.take(worker::COMMAND, worker::CONCURRENCY).await;
         let files = config_map::files(map, &config_map::data_of(map.spec.kind, object))?;
-        let cluster =
-            pods::cluster(ctx, &map.namespace().unwrap_or_default(), &map.spec.cluster).await?;
-        let access =
-            Access::of(ctx, &cluster, &pods::best_node(&cluster)?, source.token.clone()).await?;
-        let client = access.client()?.with_session_of(&source.client()).with_optional_session();
+        let client = client.with_session_of(&source.client()).with_optional_session();
         let is_secret = map.spec.kind == ObjectKind::Secret;
         let provider = Provider { writer: Some(deployment::writer(map)), is_secret };
         let job = Job { access, session: client.session(), request, provider };
-        let turn = Arc::clone(&self.workers).acquire_owned().await;
         ctx.guard.check()?;
         let running = spawn_blocking(move || {
             let _turn = turn;
@@ -148,9 +150,10 @@ impl Applier {
         ))
     }
 
-    fn outcomes(&self) -> MutexGuard<'_, HashMap<String, (Instant, Report)>> {
+    fn outcomes(&self) -> MutexGuard<'_, HashMap<Option<String>, Remembered>> {
         let mut outcomes = self.outcomes.lock().unwrap_or_else(PoisonError::into_inner);
-        outcomes.retain(|_, (at, _)| at.elapsed() < REMEMBERED);
+        let now = Instant::now();
+        outcomes.retain(|_, outcome| now < outcome.until);
         outcomes
     }
 }

@@ -1,12 +1,16 @@
 //! Discovers the nodes that the `KvsConfigMap`s of a cluster can read.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use futures_util::future::{BoxFuture, TryFutureExt as _};
 use kube::ResourceExt as _;
-use kvs_client::{Endpoint, Endpoints};
+use kvs_client::{Client, Endpoint, Endpoints};
+use kvs_operator_core::crd::KvsConfigMap;
 use kvs_operator_core::observed::{ObservedMember, Ordinal};
 use kvs_operator_core::ready::ReadyCondition;
+use tokio::sync::Mutex;
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::SyncError;
@@ -50,6 +54,32 @@ impl Pods {
             }
         }
         Ok(endpoints)
+    }
+}
+
+/// The [best node](best_node) as it was a moment ago, so that many deployments in a row share one search and one client.
+#[derive(Default)]
+pub(super) struct RecentNode(Mutex<Option<(Instant, Access, Client)>>);
+
+impl RecentNode {
+    const KEPT: Duration = Duration::from_secs(4);
+
+    pub(super) async fn find(
+        &self,
+        ctx: &Context,
+        map: &KvsConfigMap,
+        token: Option<&str>,
+    ) -> Result<(Access, Client), SyncError> {
+        let mut recent = self.0.lock().await;
+        if let Some((_, access, client)) = recent.as_ref().filter(|it| it.0.elapsed() < Self::KEPT)
+        {
+            return Ok((access.clone(), client.clone()));
+        }
+        let found = cluster(ctx, &map.namespace().unwrap_or_default(), &map.spec.cluster).await?;
+        let access = Access::of(ctx, &found, &best_node(&found)?, token.map(str::to_owned)).await?;
+        let client = access.client()?;
+        *recent = Some((Instant::now(), access.clone(), client.clone()));
+        Ok((access, client))
     }
 }
 

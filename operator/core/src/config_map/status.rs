@@ -1,5 +1,6 @@
 //! The status of a `KvsConfigMap`.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kvs_types::UnixMillis;
 
 use super::Copied;
@@ -74,6 +75,14 @@ pub fn deployed_status(
         message: ready.status_message(),
         ..status
     }
+}
+
+pub fn is_unready(map: &KvsConfigMap) -> bool {
+    ready_condition(map).is_some_and(|ready| ready.status == "False")
+}
+
+fn ready_condition(map: &KvsConfigMap) -> Option<&Condition> {
+    map.status.as_ref()?.conditions.iter().find(|it| it.type_ == "Ready")
 }
 
 fn delivery(deployment: Option<&DeploymentStatus>) -> ReadyCondition {
