@@ -131,14 +131,16 @@ impl BackupReconciler<'_> {
         let started: Result<BackupStarted, ApiError> = node.post("/api/backups", None::<&()>).await;
         let status = match started {
             Ok(BackupStarted { name }) => backup::started(&asking, &name),
-            Err(error) if is_not_started(&error) => backup::rejected(&error.to_string()),
+            Err(error) if is_not_started(&error) => {
+                backup::refused(&self.before, error.to_string(), context::now())
+            }
             Err(error) => {
                 tracing::warn!(%error, "it is unknown whether a backup was started");
                 return Ok(Action::requeue(REQUEUE_ACTIVE));
             }
         };
         objects::write_status(self.ctx, &noted, &status).await?;
-        let Some(name) = &status.backup else { return Ok(Action::requeue(REQUEUE_WAITING)) };
+        let Some(name) = &status.backup else { return Ok(self.report(&status).await) };
         self.ctx.metrics.count_step("Backup");
         let note = format!("{} is creating {name}", self.names.pod(ordinal));
         self.ctx.record_event(self.backup, EventType::Normal, "Started", note).await;
@@ -172,6 +174,11 @@ impl BackupReconciler<'_> {
 
     async fn record_progress(&self, status: &KvsBackupStatus) -> Result<Action, Error> {
         self.write_status(status).await?;
+        Ok(self.report(status).await)
+    }
+
+    /// Records an event if the backup has ended.
+    async fn report(&self, status: &KvsBackupStatus) -> Action {
         let text = |text: &Option<String>| text.clone().unwrap_or_default();
         match status.phase {
             BackupPhase::Succeeded => {
@@ -184,16 +191,14 @@ impl BackupReconciler<'_> {
                     .record_event(self.backup, EventType::Warning, "Failed", text(&status.message))
                     .await;
             }
-            _ => return Ok(Action::requeue(REQUEUE_ACTIVE)),
+            _ => return Action::requeue(REQUEUE_ACTIVE),
         }
-        Ok(Action::await_change())
+        Action::await_change()
     }
 
     async fn write_status(&self, status: &KvsBackupStatus) -> Result<(), Error> {
-        if *status == self.before && self.backup.status.is_some() {
-            return Ok(());
-        }
-        objects::write_status(self.ctx, self.backup, status).await.map(drop)
+        let before = self.backup.status.as_ref();
+        objects::update_status(self.ctx, self.backup, before, status.clone()).await.map(drop)
     }
 }
 
@@ -227,4 +232,17 @@ async fn list(node: &NodeApi<'_>) -> Result<Vec<FinishedBackup>, ApiError> {
 fn made(backup: Backup, took: Option<u64>) -> FinishedBackup {
     let done: Option<UnixMillis> = backup::finished_at(backup.created, took);
     FinishedBackup { name: backup.name, size: backup.size, is_encrypted: backup.encrypted, done }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::context::tests::lasting_writes;
+
+    #[tokio::test]
+    async fn a_lasting_error_is_written_once() {
+        let spec = serde_json::json!({ "cluster": "db" });
+        let writes = lasting_writes(spec, None, async |of, ctx| drop(reconcile(of, ctx).await));
+        assert_eq!(writes.await, ["status"]);
+    }
 }

@@ -149,8 +149,10 @@ impl ConfigMapReconciler<'_> {
             }
         };
         let status = config_map::deployed_status(self.map, &ready, synced, context::now());
-        if self.map.status.as_ref() != Some(&status) {
-            objects::write_status(self.ctx, self.map, &status).await?;
+        let again = config_map::next_check(&status, again, context::now());
+        objects::update_status(self.ctx, self.map, self.map.status.as_ref(), status).await?;
+        if config_map::is_new_refusal(self.map, &ready) {
+            self.ctx.record_event(self.map, EventType::Warning, ready.reason, ready.message).await;
         }
         Ok(Action::requeue(again))
     }
@@ -273,6 +275,8 @@ impl ConfigMapReconciler<'_> {
         };
         if synced.copied.changed {
             self.ctx.metrics.count_step("ConfigMap");
+            let note = synced.deployed.describe(self.map);
+            self.ctx.record_event(self.map, EventType::Normal, "Deployed", note).await;
         }
         Ok(synced)
     }
@@ -371,13 +375,52 @@ mod tests {
     use kvs_client::{Client, Subscriber, SubscriberEvent};
     use tokio::sync::mpsc::unbounded_channel;
     use uuid::Uuid;
-    use wiremock::matchers::{any, query_param};
+    use wiremock::matchers::{any, path, query_param};
     use wiremock::{Mock, MockServer, ResponseTemplate};
 
     use super::connections::tests::connect;
     use super::copies::tests::follow;
     use super::*;
-    use crate::context::tests::{answer, test_context};
+    use crate::context::tests::{answer, lasting_writes, test_context};
+
+    /// A node without keys, which refuses each deployment under another request ID.
+    async fn refusing_node() -> MockServer {
+        let node = MockServer::start().await;
+        let ok = |body: &Value| ResponseTemplate::new(200).set_body_json(body);
+        Mock::given(path("/kv/a/_delivery"))
+            .respond_with(ok(&json!({ "nodes": [], "edges": [], "now": 1 })))
+            .mount(&node)
+            .await;
+        let keys = ok(&json!({ "items": [], "total": 0 }));
+        Mock::given(path("/kv/a/_tree")).respond_with(keys).mount(&node).await;
+        let refuse = |_: &wiremock::Request| {
+            let id = format!("{:016x}", rand::random::<u64>());
+            let problem =
+                json!({ "type": "", "title": "No", "detail": "", "status": 403, "request_id": id });
+            ResponseTemplate::new(403).set_body_raw(problem.to_string(), "application/problem+json")
+        };
+        Mock::given(path("/kv/a/_deployments")).respond_with(refuse).mount(&node).await;
+        node
+    }
+
+    #[tokio::test]
+    async fn a_lasting_error_of_a_node_or_of_the_api_server_is_written_once() {
+        let node = refusing_node().await;
+        let object = json!({ "metadata": { "name": "web" }, "data": { "b": "1" } });
+        for (source, found) in [("configMap", Some(object)), ("files", None), ("cluster", None)] {
+            let spec = json!({ "cluster": "db", "prefix": "a", "source": source });
+            let reconcile = async |map: Arc<KvsConfigMap>, ctx| {
+                let (connections, _changed) = Connections::new(reflector::store().0);
+                connect(&connections, &map, Client::new(&node.uri(), None).unwrap()).await;
+                reconcile(map, ctx, connections, Arc::default()).await.unwrap();
+            };
+            assert_eq!(
+                lasting_writes(spec, found, reconcile).await,
+                ["status", "Refused"],
+                "{source}"
+            );
+        }
+    }
 
     #[test]
     fn every_limit_on_the_size_of_an_object_is_reported() {
@@ -409,12 +452,12 @@ mod tests {
             "items": [{ "metadata": { "name": "web" }, "data": { "a": "1" } }],
         });
         let secret = json!({ "metadata": { "name": "web" }, "data": { "a": "MQ==" } });
-        for (kind, path, found) in [
+        for (kind, expected, found) in [
             ("ConfigMap", "/api/v1/namespaces/shop/configmaps", list),
             ("Secret", "/api/v1/namespaces/shop/secrets/web", secret),
         ] {
             let ctx = test_context(move |request: Request<Body>| {
-                assert_eq!(request.uri().path(), path);
+                assert_eq!(request.uri().path(), expected);
                 std::future::ready(Ok(answer(StatusCode::OK, &found)))
             });
             let map = json!({

@@ -139,14 +139,17 @@ pub fn wall_clock() -> jiff::Timestamp {
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use std::sync::Mutex;
+
     use bytes::Bytes;
-    use http::{Request, Response, StatusCode};
+    use http::{Method, Request, Response, StatusCode};
     use http_body_util::Full;
     use kube::client::Body;
-    use serde_json::Value;
+    use serde_json::{Value, json};
     use tower::{BoxError, service_fn};
 
     use super::*;
+    use crate::turns::Reconciled;
 
     pub(crate) type Answer = Result<Response<Full<Bytes>>, BoxError>;
 
@@ -164,7 +167,7 @@ pub(crate) mod tests {
         });
         let about = kvs_operator_core::crd::KvsBackup::new(
             "b",
-            serde_json::from_value(serde_json::json!({ "cluster": "db" })).unwrap(),
+            serde_json::from_value(json!({ "cluster": "db" })).unwrap(),
         );
         let long = "ä".repeat(600);
         for end in ["one", "two"] {
@@ -177,6 +180,50 @@ pub(crate) mod tests {
             assert!((110..=NAME_MAX).contains(&length(event, "action")), "{event}");
         }
         assert_ne!(first["action"], second["action"], "they would be counted as one");
+    }
+
+    /// Reconciles an object four times, and returns what was written: the reason of each event, and `status`. The API server
+    /// refuses each read in other words, except that it lists the `ConfigMap` `found`.
+    pub(crate) async fn lasting_writes<K: Reconciled>(
+        spec: Value,
+        found: Option<Value>,
+        reconcile: impl AsyncFn(Arc<K>, Arc<Context>),
+    ) -> Vec<String> {
+        let object = json!({ "metadata": { "name": "web", "namespace": "a" }, "spec": spec });
+        let state = Arc::new(Mutex::new((object, Vec::new())));
+        let (server, mut attempt) = (state.clone(), 10);
+        let ctx = Arc::new(test_context(move |request: Request<Body>| {
+            attempt += 1;
+            let (state, found) = (server.clone(), found.clone());
+            async move {
+                let (head, body) = request.into_parts();
+                if head.method == Method::GET {
+                    let message =
+                        format!("no, at 2027-01-05T09:00:{attempt}Z (request a{attempt})");
+                    let refusal = json!({ "status": "Failure", "code": 403, "message": message });
+                    return Ok(match found.filter(|_| head.uri.path().ends_with("/configmaps")) {
+                        Some(map) => {
+                            answer(StatusCode::OK, &json!({ "metadata": {}, "items": [map] }))
+                        }
+                        None => answer(StatusCode::FORBIDDEN, &refusal),
+                    });
+                }
+                let body: Value = serde_json::from_slice(&body.collect_bytes().await?)?;
+                let (object, writes) = &mut *state.lock().unwrap();
+                writes.push(body["reason"].as_str().unwrap_or("status").to_owned());
+                if !head.uri.path().ends_with("/status") {
+                    return Ok(answer(StatusCode::CREATED, &body));
+                }
+                object["status"] = body["status"].clone();
+                Ok(answer(StatusCode::OK, object))
+            }
+        }));
+        ctx.guard.renew(tokio::time::Instant::now());
+        for _ in 0..4 {
+            let object = serde_json::from_value(state.lock().unwrap().0.clone()).unwrap();
+            reconcile(Arc::new(object), ctx.clone()).await;
+        }
+        state.lock().unwrap().1.clone()
     }
 
     pub(crate) fn test_context<A>(

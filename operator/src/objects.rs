@@ -14,11 +14,13 @@ use kube::{Api, Client, Error, Resource, ResourceExt as _};
 use kvs_operator_core::build::{ResourceBuilder, with_hash};
 use kvs_operator_core::compare;
 use kvs_operator_core::names::{HOME, MANAGER, Names};
+use kvs_operator_core::unchanged::is_same_status;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::context::Context;
+use crate::turns::Reconciled;
 
 pub fn api(client: &Client, namespace: &str, version: &str, kind: &str) -> Api<DynamicObject> {
     api_as(client, namespace, version, kind)
@@ -203,6 +205,24 @@ where
     });
     let params = PatchParams::apply(MANAGER).force();
     api.patch_status(&object.name_any(), &params, &Patch::Apply(&patch)).await
+}
+
+/// The same, unless the status is [unchanged](kvs_operator_core::unchanged). Returns whether it was written.
+pub(crate) async fn update_status<K, S>(
+    ctx: &Context,
+    object: &K,
+    before: Option<&S>,
+    status: S,
+) -> Result<bool, Error>
+where
+    K: Reconciled,
+    S: Clone + Serialize + DeserializeOwned,
+{
+    let status = ctx.api_support.supported_status(&K::kind(&()), status);
+    if before.is_some_and(|before| is_same_status(before, &status)) {
+        return Ok(false);
+    }
+    write_status(ctx, object, &status).await.map(|_written| true)
 }
 
 /// Whether an object has changed since it was read; it is reconciled again anyway.

@@ -22,6 +22,7 @@ use kvs_operator_core::names::MANAGER;
 use kvs_operator_core::plan::{BlockedReason, BlockedStep, Plan};
 use kvs_operator_core::status::{self, AccessReport, StatusInput};
 use kvs_operator_core::teams::unmet;
+use kvs_operator_core::unchanged::is_same_status;
 use serde_json::json;
 use thiserror::Error;
 use tokio::time::timeout;
@@ -192,10 +193,9 @@ impl<'a> Reconciler<'a> {
     /// Returns the status as the API server has it.
     async fn write_status(&self, new: KvsClusterStatus) -> Result<KvsClusterStatus, kube::Error> {
         let new = self.ctx.api_support.supported_status("KvsCluster", new);
-        if self.cluster.status.as_ref() == Some(&new) {
+        if self.cluster.status.as_ref().is_some_and(|before| is_same_status(before, &new)) {
             return Ok(new);
         }
-        self.record_warnings(&new).await;
         let clusters: Api<KvsCluster> =
             Api::namespaced(self.ctx.client.clone(), &self.builder.names.namespace);
         let patch = json!({
@@ -207,6 +207,7 @@ impl<'a> Reconciler<'a> {
         let params = PatchParams::apply(MANAGER).force();
         let name = &self.builder.names.cluster;
         clusters.patch_status(name, &params, &Patch::Apply(&patch)).await?;
+        self.record_warnings(&new).await;
         Ok(new)
     }
 
@@ -232,4 +233,17 @@ fn waits_for_user(plan: &Plan) -> bool {
         wait.reason.needs_user_action() || allowed
     };
     plan.step.is_none() && !plan.blocked.is_empty() && plan.blocked.iter().all(by_others)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::context::tests::lasting_writes;
+
+    #[tokio::test]
+    async fn a_lasting_error_is_written_once() {
+        let spec = json!({ "storage": { "size": "1Gi" } });
+        let writes = lasting_writes(spec, None, async |of, ctx| drop(reconcile(of, ctx).await));
+        assert_eq!(writes.await, ["status", "ObservationFailed"]);
+    }
 }

@@ -55,9 +55,8 @@ async fn reconcile_or_report(schedule: &KvsBackupSchedule, ctx: &Context) -> Res
         Err(error) if is_reportable(&error) => {
             ctx.metrics.count_error("KvsBackupSchedule", "step");
             let status = refused(schedule, describe(&error), context::now());
-            if schedule.status.as_ref() != Some(&status) {
+            if objects::update_status(ctx, schedule, schedule.status.as_ref(), status).await? {
                 ctx.record_event(schedule, EventType::Warning, "Refused", describe(&error)).await;
-                objects::write_status(ctx, schedule, &status).await?;
             }
             Ok(Action::requeue(REQUEUE_REFUSED))
         }
@@ -78,9 +77,7 @@ async fn run_schedule(schedule: &KvsBackupSchedule, ctx: &Context) -> Result<Act
     for name in delete {
         ignore_not_found(backups.delete(&name, &DeleteParams::default()).await.map(drop))?;
     }
-    if schedule.status.as_ref() != Some(&status) {
-        objects::write_status(ctx, schedule, &status).await?;
-    }
+    objects::update_status(ctx, schedule, schedule.status.as_ref(), status).await?;
     Ok(Action::requeue(Duration::from_millis(requeue_ms)))
 }
 
@@ -112,7 +109,14 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::context::tests::{answer, test_context};
+    use crate::context::tests::{answer, lasting_writes, test_context};
+
+    #[tokio::test]
+    async fn a_lasting_error_is_written_once() {
+        let spec = json!({ "cluster": "db", "schedule": "* * * * *" });
+        let writes = lasting_writes(spec, None, async |of, ctx| drop(reconcile(of, ctx).await));
+        assert_eq!(writes.await, ["status", "Refused"]);
+    }
 
     #[tokio::test]
     async fn a_refused_backup_is_in_the_condition() {

@@ -362,9 +362,21 @@ impl UserReconciler<'_> {
         again: Duration,
     ) -> Result<Action, Error> {
         let status = user::status(self.user, ready, ends, context::now());
-        if self.user.status.as_ref() != Some(&status) {
-            objects::write_status(self.ctx, self.user, &status).await?;
-        }
+        objects::update_status(self.ctx, self.user, self.user.status.as_ref(), status).await?;
         Ok(Action::requeue(again))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kube::runtime::reflector;
+
+    use super::*;
+    use crate::context::tests::lasting_writes;
+
+    #[tokio::test]
+    async fn a_lasting_error_is_written_once() {
+        let reconcile = async |of, ctx| drop(reconcile(of, reflector::store().0, ctx).await);
+        assert_eq!(lasting_writes(json!({ "cluster": "db" }), None, reconcile).await, ["status"]);
     }
 }

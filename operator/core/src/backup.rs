@@ -17,6 +17,7 @@ use crate::crd::{BackupPhase, KvsBackupStatus};
 use crate::names::Names;
 use crate::observed::{ObservedMember, Ordinal};
 use crate::status::time;
+use crate::unchanged::is_same_text;
 
 pub mod volume;
 
@@ -122,6 +123,17 @@ pub fn requested(names: &Names, ordinal: Ordinal, member: &ObservedMember) -> Kv
 pub fn rejected(why: &str) -> KvsBackupStatus {
     let message = Some(why.to_owned());
     KvsBackupStatus { message, ..KvsBackupStatus::default() }
+}
+
+/// The same, unless the last request was refused for the same reason. Each request is recorded in the status, so asking until
+/// the node accepts would write without end.
+#[doc(hidden)]
+pub fn refused(before: &KvsBackupStatus, why: String, now: UnixMillis) -> KvsBackupStatus {
+    if before.message.as_ref().is_some_and(|last| is_same_text(last, &why)) {
+        failed(before, why + "; " + RETRY, now)
+    } else {
+        rejected(&why)
+    }
 }
 
 /// The node is making the backup with this name.

@@ -22,9 +22,9 @@ use crate::crd::{ConfigItem, ConfigSource, KvsConfigMap, ObjectKind, Site};
 use crate::ready::ReadyCondition;
 
 pub use self::object::{HASH, ObjectStep, Store, check_type, data_of, next, release};
-#[doc(hidden)]
-pub use self::status::is_unready;
 pub use self::status::{Deployed, deployed_status, status};
+#[doc(hidden)]
+pub use self::status::{is_new_refusal, is_unready, next_check};
 pub use self::timestamps::{Position, Timestamps};
 pub use self::writers::{SiteDeployment, other_owner, other_writer};
 

@@ -24,6 +24,8 @@ pub mod build;
 pub mod compare;
 
 pub mod status;
+#[doc(hidden)]
+pub mod unchanged;
 
 pub mod backup;
 pub mod config_map;

@@ -196,3 +196,13 @@ fn a_slow_backup_to_s3_names_the_log_with_its_errors() {
     assert_eq!((message("s3://b", 5_000), message("/backups/db", 60_000)), (None, None));
     assert!(message("s3://b", 60_000).unwrap().contains("`kubectl logs db-2`"));
 }
+
+#[test]
+fn a_backup_fails_once_it_is_refused_twice_for_one_reason() {
+    let after = |reasons: &[&str]| {
+        let refuse = |status, why: &&str| refused(&status, (*why).to_owned(), REQUESTED);
+        reasons.iter().fold(KvsBackupStatus::default(), refuse).phase
+    };
+    assert_eq!(after(&["busy", "not caught up"]), BackupPhase::Pending);
+    assert_eq!(after(&["no (request 1a)", "no (request 2b)"]), BackupPhase::Failed);
+}

@@ -13,6 +13,7 @@ use crate::crd::{KvsCluster, KvsClusterStatus, MemberState, MemberStatus, Mode};
 use crate::notice::Notice;
 use crate::observed::{Effect, ObservedPod, StoreState};
 use crate::plan::{BlockedReason, BlockedStep};
+use crate::unchanged::is_same_text;
 
 /// Kubernetes retries to create a refused pod, since a quota may count the previous one for a moment.
 const REJECTED_POD_TIMEOUT: Duration = Duration::from_secs(30);
@@ -90,7 +91,10 @@ pub fn warnings<'a>(before: &KvsClusterStatus, now: &'a KvsClusterStatus) -> Vec
     let is_notice = |one: &Condition| one.type_ == one.reason;
     let is_known = |one: &Condition| {
         let mut all = before.conditions.iter().filter(|was| was.type_ == one.type_);
-        all.any(|was| was.reason == one.reason && (!is_notice(one) || was.message == one.message))
+        all.any(|was| {
+            was.reason == one.reason
+                && (!is_notice(one) || is_same_text(&was.message, &one.message))
+        })
     };
     // A notice that degrades the cluster has an event of its own.
     let degrades = |one: &Condition| {
