@@ -1,5 +1,6 @@
 //! The deployments of a `KvsConfigMap`, as its node and its status describe them.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -55,6 +56,52 @@ pub(super) fn other_owner(
     config_map::other_owner(own?, map, SiteDeployment { id: &current.id, site, age })
 }
 
+/// What a `KvsConfigMap` without a status has deployed before, for example until `helm uninstall`.
+pub(super) struct Earlier<'a, 'd> {
+    map: &'a KvsConfigMap,
+    /// `None` unless the current deployment is by a `KvsConfigMap` of this name, at this site.
+    delivery: Option<&'d Delivery>,
+}
+
+impl<'a, 'd> Earlier<'a, 'd> {
+    pub(super) fn of(
+        site: Option<&Site>,
+        map: &'a KvsConfigMap,
+        delivery: Option<&'d Delivery>,
+    ) -> Self {
+        let is_own = |delivery: &&Delivery| {
+            let Some(current) = &delivery.deployment else { return false };
+            let node = delivery.nodes.iter().find(|node| node.id == current.node);
+            let sites = node.and_then(|node| node.site.as_ref()).zip(site);
+            current.config_map() == Some(full_name(map).as_str())
+                && sites.is_none_or(|(theirs, own)| *theirs == own.name)
+        };
+        Self { map, delivery: delivery.filter(is_own) }
+    }
+
+    /// The `KvsConfigMap`, which adopts the keys if nobody has changed them since.
+    pub(super) fn successor(&self) -> Cow<'a, KvsConfigMap> {
+        let mut map = Cow::Borrowed(self.map);
+        if !config_map::owns_keys(&map) && self.delivery.is_some_and(|it| it.drifted == Some(false))
+        {
+            map.to_mut().spec.adopt = true;
+        }
+        map
+    }
+
+    /// Lets a refusal for keys of others name only those that were changed since.
+    pub(super) fn explain(&self, refusal: ReadyCondition) -> ReadyCondition {
+        let start = format!("{}/", self.map.spec.prefix);
+        let changed = self.delivery.iter().flat_map(|it| &it.drifted_keys);
+        let changed =
+            Vec::from_iter(changed.filter_map(|it| Some(it.strip_prefix(&start)?.to_owned())));
+        if refusal.reason != "KeysTaken" || changed.is_empty() {
+            return refusal;
+        }
+        config_map::keys_taken(self.map, &Vec::from_iter(&changed))
+    }
+}
+
 /// `None` unless the keys are those of a deployment.
 pub(super) fn status(
     Delivery { deployment, drifted, nodes, edges, .. }: &Delivery,
@@ -94,6 +141,41 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
+
+    #[test]
+    fn a_new_config_map_owns_only_what_one_of_its_name_has_left_at_its_site() {
+        let spec = json!({ "cluster": "db", "prefix": "a", "source": "configMap" });
+        let map = json!({ "metadata": { "name": "web", "namespace": "shop" }, "spec": spec });
+        let map: KvsConfigMap = serde_json::from_value(map).unwrap();
+        let site: Site = serde_json::from_value(json!({ "name": "fra" })).unwrap();
+        let values = |text: &str| ["b", "c"].map(|key| (key.to_owned(), text.into())).into();
+        for (writer, at, drifted, taken) in [
+            ("shop/web", "fra", &[][..], None),
+            ("shop/web", "fra", &["a/c"], Some("others: c;")),
+            ("shop/web", "iad", &[], Some("others: b, c;")),
+            ("home/web", "fra", &["a/c"], Some("others: b, c;")),
+            ("home/web", "fra", &[], Some("others: b, c;")),
+        ] {
+            let delivery = serde_json::from_value(json!({
+                "deployment": {
+                    "id": "d-1", "prefix": "a", "timestamp": 1, "node": Uuid::nil(), "state": "applied", "current": true,
+                    "message": format!("ConfigMap web, by KvsConfigMap {writer}"), "hash": "", "created": 2, "changed": 0, "deleted": 0,
+                },
+                "nodes": [{ "id": Uuid::nil(), "name": "db-0", "site": at, "reachable": true, "delivered": true }],
+                "edges": [], "now": 1, "drifted": !drifted.is_empty(), "drifted_keys": drifted,
+            }))
+            .unwrap();
+            let earlier = Earlier::of(Some(&site), &map, Some(&delivery));
+            let changes =
+                config_map::key_changes(&earlier.successor(), &values("new"), &values("old"));
+            let message = changes.err().map(|refusal| earlier.explain(refusal).message);
+            assert_eq!(message.is_some(), taken.is_some(), "{writer} {at}");
+            assert!(
+                message.zip(taken).is_none_or(|(text, part)| text.contains(part)),
+                "{writer} {at}"
+            );
+        }
+    }
 
     #[test]
     fn the_status_counts_nodes_sites_and_edges_unless_the_keys_have_drifted() {

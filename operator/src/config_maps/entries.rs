@@ -10,6 +10,7 @@ use kvs_operator_core::ready::ReadyCondition;
 use serde_json::Value;
 
 use super::connections::Source;
+use super::deployment::Earlier;
 use super::{SyncError, Synced, deployment, reversals, unavailable, values};
 use crate::context::Context;
 use crate::lease_guard::LeaseGuard;
@@ -40,7 +41,10 @@ pub(super) async fn sync(
     let is_writer = other_writer.is_none();
     let keys = source.copies.read(&client, map).await?;
     let data = config_map::data_of(map.spec.kind, object);
-    let changes = config_map::key_changes_beside(other_writer, map, &data, &keys.values)?;
+    let earlier = Earlier::of(source.site.as_ref(), map, delivery.as_ref().filter(|_| is_writer));
+    let map = &*earlier.successor();
+    let changes = config_map::key_changes_beside(other_writer, map, &data, &keys.values)
+        .map_err(|refusal| earlier.explain(refusal))?;
     refuse_ciphertext(&map.spec.prefix, &changes, &keys.values)?;
     let items = items(changes)?;
     let (copied, mut not_atomic) = (Copied { keys: data.len(), changed: !items.is_empty() }, None);

@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::connections::Source;
+use super::deployment::Earlier;
 use super::worker::{self, Job};
 use super::{RETRYING, SyncError, Synced, deployment, reversals};
 use crate::context::Context;
@@ -56,7 +57,8 @@ impl Applier {
         })?;
         let other_writer =
             other_writer.or_else(|| deployment::other_owner(source.site.as_ref(), map, &delivery));
-        let request = request(map, other_writer.is_none());
+        let earlier = Earlier::of(source.site.as_ref(), map, Some(&delivery));
+        let request = request(&earlier.successor(), other_writer.is_none());
         let version = &object["metadata"]["resourceVersion"];
         let basis = hash(&json!([
             map.metadata.generation,
@@ -114,7 +116,9 @@ impl Applier {
             }
 
             Outcome::NotPermitted(keys) => {
-                other_writer.unwrap_or_else(|| config_map::keys_taken(map, &Vec::from_iter(&keys)))
+                let earlier = Earlier::of(source.site.as_ref(), map, Some(&delivery));
+                let taken = || earlier.explain(config_map::keys_taken(map, &Vec::from_iter(&keys)));
+                other_writer.unwrap_or_else(taken)
             }
             Outcome::Refused(text) => reversals::held(map, &holds)
                 .unwrap_or_else(|| ReadyCondition::not_ready("Refused", message(&text))),
