@@ -1,5 +1,6 @@
 //! Reconciles a `KvsCluster`: observes it, and carries out at most one step.
 
+mod backups;
 mod claims;
 mod planner;
 mod step;
@@ -10,7 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join;
+use futures_util::future::join3;
 use kube::ResourceExt as _;
 use kube::api::{Api, Patch, PatchParams};
 use kube::runtime::controller::Action;
@@ -20,7 +21,7 @@ use kvs_operator_core::build::{self, ActiveTemplate, ResourceBuilder};
 use kvs_operator_core::crd::{KvsCluster, KvsClusterStatus, Mode};
 use kvs_operator_core::names::MANAGER;
 use kvs_operator_core::plan::{BlockedReason, BlockedStep, Plan};
-use kvs_operator_core::status::{self, AccessReport, StatusInput};
+use kvs_operator_core::status::{self, AccessReport, BackupReport, StatusInput};
 use kvs_operator_core::teams::unmet;
 use kvs_operator_core::unchanged::is_same_status;
 use serde_json::json;
@@ -47,7 +48,7 @@ const REQUEUE_SITE: Duration = Duration::from_secs(10);
 const REQUEUE_HIBERNATED: Duration = Duration::from_mins(5);
 /// After an error.
 const REQUEUE_ERROR: Duration = Duration::from_secs(5);
-/// How long requests about accounts and quotas may delay the next step. A later reconciliation continues them.
+/// How long requests about accounts, quotas and backups may delay the next step. A later reconciliation continues them.
 const ACCESS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Reconciliation failed, and is retried.
@@ -101,10 +102,13 @@ impl<'a> Reconciler<'a> {
         let mut access = AccessReport::default();
         let teams = self.apply_teams(&snapshot, &mut access.teams);
         let claims = async { access.orphans = self.sweep_claims(&snapshot).await };
-        let _unfinished = timeout(ACCESS_TIMEOUT, Box::pin(join(teams, claims))).await;
+        let mut backups = BackupReport::default();
+        let asking = async { backups = backups::report(&snapshot).await };
+        let _unfinished = timeout(ACCESS_TIMEOUT, Box::pin(join3(teams, claims, asking))).await;
         let limit = unmet(self.cluster, &access.teams).map_or(Duration::MAX, |_| REQUEUE_ERROR);
         let (plan, problem) = (&outcome.plan, outcome.problem.as_deref());
         let mut status = self.status(&snapshot, active.as_ref(), plan, problem);
+        backups.add_to(&mut status, self.cluster, snapshot.observed.now);
         access.add_to(&mut status, self.cluster, snapshot.observed.now);
         let status = self.write_status(status).await?;
         self.request_sync(&snapshot, plan, &status).await;
@@ -202,7 +206,7 @@ impl<'a> Reconciler<'a> {
             "apiVersion": "kvs.kalzu.dev/v1alpha1",
             "kind": "KvsCluster",
             "metadata": { "uid": self.cluster.metadata.uid },
-            "status": new,
+            "status": self.ctx.api_support.supported_status("KvsCluster", status::with_summary(&new)),
         });
         let params = PatchParams::apply(MANAGER).force();
         let name = &self.builder.names.cluster;

@@ -48,6 +48,7 @@ pub use self::site::{Link, LinkService, OtherSite, Site};
 pub use self::state::{
     KvsClusterStatus, MemberState, MemberStatus, MemberWithoutPod, Operation, PlannedStep,
 };
+pub(crate) use self::state::{LastBackup, Summary};
 pub use self::storage::{Bootstrap, FromBackup, Retain, Storage};
 pub use self::teams::{Declared, DeclaredKind, Group, Quota};
 pub use self::user::{KvsUser, KvsUserSpec, KvsUserStatus, ServiceAccountName, UserToken};
@@ -94,6 +95,8 @@ pub const MAX_SUPPORTED_REPLICAS: u32 = 50;
     printcolumn = r#"{"name":"Replicas","type":"integer","jsonPath":".spec.replicas"}"#,
     printcolumn = r#"{"name":"Version","type":"string","jsonPath":".status.version"}"#,
     printcolumn = r#"{"name":"Age","type":"date","jsonPath":".metadata.creationTimestamp"}"#,
+    printcolumn = r#"{"name":"State","type":"string","jsonPath":".status.state"}"#,
+    printcolumn = r#"{"name":"Backup","type":"date","jsonPath":".status.lastBackup.time"}"#,
     printcolumn = r#"{"name":"Message","type":"string","jsonPath":".status.message","priority":1}"#,
     crates(
         kube_core = "::kube_core",

@@ -56,11 +56,10 @@ fn fault(duties: &Duties) -> Option<String> {
     let all = duties.problems.as_ref().filter(|_| duties.departure.is_none())?;
     let lacks_peer = all.iter().any(|one| one.node.is_some());
     let needs_person = |one: &&full::NodeProblem| match one.code() {
-        // Restarts and scaling cause the first two, a `KvsBackup` reports its own failure, and the others are a client's.
+        // Restarts and scaling cause the first two, and the others are a client's.
         // One team must not fail the health check of a cluster that all share.
         ProblemCode::Waiting
         | ProblemCode::CutOff
-        | ProblemCode::BackupFailed
         | ProblemCode::CredentialExpiring
         | ProblemCode::QuotaNearlyReached
         | ProblemCode::ShareUsedUp => false,
@@ -156,6 +155,7 @@ mod tests {
                 Some((NotReplicating, false)),
             ),
             (json!([mirror]), None, Some((Other, true))),
+            (json!([own("backup-failed", "warning")]), None, Some((Other, true))),
             (json!([away, own("of-a-later-release", "warning")]), None, Some((Other, true))),
         ] {
             let idle = json!({ "node": Uuid::nil(), "version": "1", "draining": false });

@@ -8,7 +8,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
 use kvs_operator_core::crd::{KvsCluster, KvsClusterStatus, Link, MemberStatus};
-use kvs_operator_core::status::is_unlinked;
+use kvs_operator_core::status::state;
 use kvs_types::UnixMillis;
 
 use super::metrics::{self, NodeMetrics};
@@ -51,21 +51,6 @@ fn row(cluster: &KvsCluster) -> [String; 7] {
 
 fn condition<'a>(status: &'a KvsClusterStatus, kind: &str) -> Option<&'a Condition> {
     status.conditions.iter().find(|one| one.type_ == kind)
-}
-
-fn state(status: &KvsClusterStatus) -> &'static str {
-    let holds = |kind| condition(status, kind).is_some_and(|one| one.status == "True");
-    let is_hibernated = status.conditions.iter().any(|one| one.reason == "Hibernated");
-    match () {
-        () if status.conditions.is_empty() => "Unseen",
-        () if holds("Degraded") => "Degraded",
-        () if holds("Paused") => "Paused",
-        () if holds("Progressing") => "Progressing",
-        () if holds("Available") && is_unlinked(status) => "Unlinked",
-        () if holds("Available") => "Settled",
-        () if is_hibernated => "Hibernated",
-        () => "Down",
-    }
 }
 
 pub(super) async fn one(

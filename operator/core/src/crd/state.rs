@@ -4,16 +4,17 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::kubernetes::merge_by_type;
+use super::kubernetes::{merge_by_type, with_fields_of};
 use super::site::{Link, OtherSite};
 use super::teams::Declared;
 
 /// Observed state and current operation. It has no values that change continuously: those are metrics.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(transform = with_fields_of::<Summary>)]
 pub struct KvsClusterStatus {
     /// `Ready`, `Available`, `Progressing`, `Degraded`, `Converged`, `StorageReady`, `Paused`, `UpdateAvailable`,
-    /// `Initialized`; and while they apply, `FoundedApart`, `StoreKept`, `RestoreSkipped`, `ReplacementSkipped`,
+    /// `Initialized`, `BackedUp`; and while they apply, `FoundedApart`, `StoreKept`, `RestoreSkipped`, `ReplacementSkipped`,
     /// `MemberWithoutPod`, `OverrideExpired`, `MonitoringSkipped`, `UnsupportedSize`, `RemoteMember`, `Linked`,
     /// `TlsChanging`, `UsersOrphaned`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -93,6 +94,27 @@ pub struct KvsClusterStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub plan: Vec<PlannedStep>,
+}
+
+/// Further fields of the status, which follow from its conditions.
+#[derive(Clone, Debug, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Summary {
+    /// The conditions in one word: `Settled`, `Progressing`, `Degraded`, `Unlinked`, `Paused`, `Hibernated` or `Down`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) state: Option<String>,
+
+    /// The newest backup that a node has made, on request or on a schedule.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) last_backup: Option<LastBackup>,
+}
+
+#[derive(Clone, Debug, Serialize, JsonSchema)]
+pub(crate) struct LastBackup {
+    /// Name of the backup, for `kvs backup restore`.
+    pub(crate) name: String,
+    /// Time of its snapshot.
+    pub(crate) time: Time,
 }
 
 /// A node as the operator last saw it.

@@ -1,0 +1,38 @@
+//! The fields of the status that `kubectl get` shows in place of the conditions.
+
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::{backups, is_unlinked, time};
+use crate::crd::{KvsClusterStatus, LastBackup, Summary};
+
+/// The status as it is written.
+pub fn with_summary(status: &KvsClusterStatus) -> Value {
+    #[derive(Serialize)]
+    struct Whole<'a> {
+        #[serde(flatten)]
+        status: &'a KvsClusterStatus,
+        #[serde(flatten)]
+        summary: Summary,
+    }
+    let last_backup = backups::last(status)
+        .map(|(at, name)| LastBackup { name: name.to_owned(), time: time(at) });
+    json!(Whole { status, summary: Summary { state: Some(state(status).to_owned()), last_backup } })
+}
+
+/// The conditions in one word.
+pub fn state(status: &KvsClusterStatus) -> &'static str {
+    let holds =
+        |kind| status.conditions.iter().any(|one| one.type_ == kind && one.status == "True");
+    let is_hibernated = status.conditions.iter().any(|one| one.reason == "Hibernated");
+    match () {
+        () if status.conditions.is_empty() => "Unseen",
+        () if holds("Degraded") => "Degraded",
+        () if holds("Paused") => "Paused",
+        () if holds("Progressing") => "Progressing",
+        () if holds("Available") && is_unlinked(status) => "Unlinked",
+        () if holds("Available") => "Settled",
+        () if is_hibernated => "Hibernated",
+        () => "Down",
+    }
+}
