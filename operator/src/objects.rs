@@ -62,6 +62,18 @@ pub async fn find_by_name(client: &Client, object: &Value) -> Result<Option<Valu
     Ok(found)
 }
 
+/// The object of this kind and name as it is now, with all fields.
+pub(crate) async fn find_live<K>(client: &Client, object: &K) -> Result<Option<Value>, Error>
+where
+    K: Resource<DynamicType = ()> + Sync,
+{
+    let which = json!({
+        "apiVersion": K::api_version(&()), "kind": K::kind(&()),
+        "metadata": { "name": object.name_any(), "namespace": object.namespace() },
+    });
+    find_by_name(client, &which).await
+}
+
 /// Fails with a conflict if `owner` is deleted or being deleted. Call this after reading an object that lacks this owner, and
 /// before adding it.
 ///
@@ -71,11 +83,7 @@ pub async fn check_may_adopt<K>(client: &Client, owner: &K) -> Result<(), Error>
 where
     K: Resource<DynamicType = ()> + Sync,
 {
-    let which = json!({
-        "apiVersion": K::api_version(&()), "kind": K::kind(&()),
-        "metadata": { "name": owner.name_any(), "namespace": owner.namespace() },
-    });
-    let live = find_by_name(client, &which).await?.unwrap_or_default();
+    let live = find_live(client, owner).await?.unwrap_or_default();
     let metadata = &live["metadata"];
     if metadata["uid"] == json!(owner.uid()) && metadata["deletionTimestamp"].is_null() {
         return Ok(());

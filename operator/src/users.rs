@@ -220,6 +220,12 @@ impl UserReconciler<'_> {
             UserDecision::Run(UserStep::RemoveFinalizer) => return self.remove_finalizer().await,
             UserDecision::Run(step) => step,
             UserDecision::Report(ready) => {
+                if let Err(error) =
+                    secret::update_metadata(&self.ctx.client, self.user, &snapshot.token_secret)
+                        .await
+                {
+                    return self.report_error(error.into()).await;
+                }
                 let ends = snapshot.observed.token.map(|token| token.expires);
                 let again = if ready.ready { REQUEUE_SETTLED } else { REQUEUE_WAITING };
                 return self.update_status(&ready, ends, again).await;
@@ -283,12 +289,16 @@ impl UserReconciler<'_> {
         snapshot: &UserSnapshot<'_>,
     ) -> Result<(), UserStepError> {
         let Some(wanted) = &self.user.spec.token else { return Ok(()) };
-        let made = account::issue(&snapshot.node, name, Some(&wanted.ttl)).await?;
+        let UserSnapshot { token_secret, endpoint, .. } = snapshot;
         let client = &self.ctx.client;
-        if let Err(error) =
-            secret::write(client, self.user, &snapshot.token_secret, &made, &snapshot.endpoint)
-                .await
-        {
+        // A lasting refusal must not cost a token each time.
+        let mut conditions = self.user.status.iter().flat_map(|status| &status.conditions);
+        if conditions.any(|condition| condition.reason == "Refused") {
+            secret::write(client, self.user, token_secret, None, endpoint).await?;
+        }
+        let made = account::issue(&snapshot.node, name, Some(&wanted.ttl)).await?;
+        let issued = Some((made.about.id, made.token.as_str()));
+        if let Err(error) = secret::write(client, self.user, token_secret, issued, endpoint).await {
             if let Err(error) = account::revoke(&snapshot.node, made.about.id).await {
                 tracing::warn!(token = %made.about.id, %error, "an unused token could not be revoked");
             }

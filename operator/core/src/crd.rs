@@ -51,6 +51,8 @@ pub use self::state::{
 pub(crate) use self::state::{LastBackup, Summary};
 pub use self::storage::{Bootstrap, FromBackup, Retain, Storage};
 pub use self::teams::{Declared, DeclaredKind, Group, Quota};
+#[doc(hidden)]
+pub use self::user::SecretMetadata;
 pub use self::user::{KvsUser, KvsUserSpec, KvsUserStatus, ServiceAccountName, UserToken};
 
 /// API group of all custom resources.

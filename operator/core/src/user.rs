@@ -11,6 +11,7 @@
 pub mod claims;
 mod deletion;
 mod issued;
+mod metadata;
 mod record;
 #[cfg(test)]
 mod tests;

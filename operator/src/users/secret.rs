@@ -4,15 +4,16 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::{Patch, PatchParams, PostParams};
+use kube::api::{ObjectMeta, Patch, PatchParams, PostParams};
 use kube::{Api, Client, Error, ResourceExt as _};
-use kvs_client::CreatedToken;
 use kvs_operator_core::build::hash;
-use kvs_operator_core::crd::{InheritedMetadata, KvsCluster, KvsUser};
+use kvs_operator_core::crd::{InheritedMetadata, KvsCluster, KvsUser, SecretMetadata};
 use kvs_operator_core::names::MANAGER;
 use kvs_operator_core::user::{SecretState as State, TOKEN_HASH, TOKEN_ID};
 use serde_json::{Value, json};
 use uuid::Uuid;
+
+use crate::objects;
 
 /// Key of the CA certificate, as in cert-manager's Secrets.
 const CA: &str = "ca.crt";
@@ -53,16 +54,19 @@ impl ClusterEndpoint {
     }
 }
 
-/// An existing Secret.
+/// The Secret of a `KvsUser`, as it is.
 #[derive(Clone, Debug)]
 pub(super) struct TokenSecret {
     pub(super) state: State,
     pub(super) token: Option<Uuid>,
-    /// Uid and version.
-    version: Option<(String, String)>,
+    /// `None` unless it exists and may be changed.
+    metadata: Option<ObjectMeta>,
 }
 
-const NONE: TokenSecret = TokenSecret { state: State::Absent, token: None, version: None };
+const NONE: TokenSecret = TokenSecret { state: State::Absent, token: None, metadata: None };
+
+/// The id and the text of a token.
+type Issued<'a> = (Uuid, &'a str);
 
 pub(super) async fn read(
     client: &Client,
@@ -72,6 +76,28 @@ pub(super) async fn read(
     let Some(token) = &user.spec.token else { return Ok(NONE) };
     let found = api(client, user).get_opt(&token.secret_name).await?;
     Ok(found.map_or(NONE, |found| token_secret(user, &found, endpoint)))
+}
+
+/// Reads the fields of the spec that the type `KvsUser` has no room for.
+async fn wanted_metadata(client: &Client, user: &KvsUser) -> Result<SecretMetadata, Error> {
+    let mut live = objects::find_live(client, user).await?.unwrap_or_default();
+    let token: Option<_> =
+        serde_json::from_value(live["spec"]["token"].take()).map_err(Error::SerdeError)?;
+    Ok(token.unwrap_or_default())
+}
+
+/// Gives the Secret the labels and annotations of the spec. This is apart from renewals, which must go on if a policy refuses it.
+pub(super) async fn update_metadata(
+    client: &Client,
+    user: &KvsUser,
+    secret: &TokenSecret,
+) -> Result<(), Error> {
+    let Some(metadata) = secret.metadata.as_ref().filter(|_| secret.state == State::Intact) else {
+        return Ok(());
+    };
+    let Some(patch) = wanted_metadata(client, user).await?.patch(metadata) else { return Ok(()) };
+    let name = metadata.name.as_deref().unwrap_or_default();
+    api(client, user).patch(name, &PatchParams::default(), &Patch::Merge(patch)).await.map(drop)
 }
 
 fn token_secret(user: &KvsUser, found: &Secret, endpoint: &ClusterEndpoint) -> TokenSecret {
@@ -91,7 +117,7 @@ fn token_secret(user: &KvsUser, found: &Secret, endpoint: &ClusterEndpoint) -> T
     TokenSecret {
         state: if whole && is_owned { State::Intact } else { State::Modified },
         token: note(TOKEN_ID).and_then(|id| id.parse().ok()),
-        version: found.uid().zip(found.resource_version()),
+        metadata: Some(found.metadata.clone()),
     }
 }
 
@@ -118,23 +144,31 @@ fn digest(token: &str, endpoint: &ClusterEndpoint) -> String {
     hash(&json!(known.into_iter().flatten().collect::<Vec<_>>()))
 }
 
-/// Creates the Secret, or replaces the token in the one that was read if it has not changed since.
+/// Creates the Secret, or replaces the token in the one that was read if it has not changed since. Without a token, it only
+/// checks that the API server would accept one.
 pub(super) async fn write(
     client: &Client,
     user: &KvsUser,
     token_secret: &TokenSecret,
-    made: &CreatedToken,
+    made: Option<Issued<'_>>,
     endpoint: &ClusterEndpoint,
 ) -> Result<(), Error> {
     let Some(wanted) = &user.spec.token else { return Ok(()) };
-    let mut secret = object(user, &wanted.secret_name, made, endpoint)?;
-    let Some((uid, version)) = &token_secret.version else {
-        return api(client, user).create(&PostParams::default(), &secret).await.map(drop);
+    let (dry_run, own) = (made.is_none(), wanted_metadata(client, user).await?);
+    let mut secret = object(user, &wanted.secret_name, made.unwrap_or_default(), endpoint)?;
+    let Some(live) = &token_secret.metadata else {
+        own.add_to(&mut secret.metadata);
+        let params = PostParams { dry_run, ..PostParams::default() };
+        return api(client, user).create(&params, &secret).await.map(drop);
     };
-    secret.metadata.uid = Some(uid.clone());
-    secret.metadata.resource_version = Some(version.clone());
-    let patch = Patch::Merge(patch(&secret, endpoint)?);
-    api(client, user).patch(&wanted.secret_name, &PatchParams::default(), &patch).await.map(drop)
+    // They take precedence over the inherited ones.
+    secret.labels_mut().retain(|name, _| !own.labels.contains_key(name));
+    secret.annotations_mut().retain(|name, _| !own.annotations.contains_key(name));
+    secret.metadata.uid.clone_from(&live.uid);
+    secret.metadata.resource_version.clone_from(&live.resource_version);
+    let (params, patch) =
+        (PatchParams { dry_run, ..PatchParams::default() }, patch(&secret, endpoint)?);
+    api(client, user).patch(&wanted.secret_name, &params, &Patch::Merge(patch)).await.map(drop)
 }
 
 /// As a merge patch, which removes an absent CA certificate explicitly.
@@ -149,7 +183,7 @@ fn patch(secret: &Secret, endpoint: &ClusterEndpoint) -> Result<Value, Error> {
 fn object(
     user: &KvsUser,
     name: &str,
-    made: &CreatedToken,
+    (id, token): Issued<'_>,
     endpoint: &ClusterEndpoint,
 ) -> Result<Secret, Error> {
     let owner: Value = json!({
@@ -173,10 +207,9 @@ fn object(
         (INSTANCE, user.spec.cluster.clone()),
     ];
     secret.metadata.labels = with(&endpoint.inherited.labels, labels);
-    let notes =
-        [(TOKEN_ID, made.about.id.to_string()), (TOKEN_HASH, digest(&made.token, endpoint))];
+    let notes = [(TOKEN_ID, id.to_string()), (TOKEN_HASH, digest(token, endpoint))];
     secret.metadata.annotations = with(&endpoint.inherited.annotations, notes);
-    let data = entries(&made.token, endpoint);
+    let data = entries(token, endpoint);
     secret.data =
         Some(data.filter_map(|(name, value)| Some((name.to_owned(), text(value?)))).collect());
     Ok(secret)
@@ -188,8 +221,6 @@ fn api(client: &Client, user: &KvsUser) -> Api<Secret> {
 
 #[cfg(test)]
 mod tests {
-    use kvs_client::Token;
-
     use super::*;
 
     fn endpoint(url: &str, ca: Option<&str>) -> ClusterEndpoint {
@@ -211,23 +242,14 @@ mod tests {
         .unwrap()
     }
 
-    fn made() -> CreatedToken {
-        let about = Token {
-            id: Uuid::from_u128(5),
-            user: None,
-            user_id: Uuid::nil(),
-            scopes: Vec::new(),
-            kid: String::new(),
-            issued: 0,
-            expires: 0,
-        };
-        CreatedToken { token: "secret".into(), about }
+    fn made() -> Issued<'static> {
+        (Uuid::from_u128(5), "secret")
     }
 
     #[test]
     fn modified_secret_is_detected() {
         let user = user();
-        let secret = object(&user, "cart-token", &made(), &here()).unwrap();
+        let secret = object(&user, "cart-token", made(), &here()).unwrap();
         let is = token_secret(&user, &secret, &here());
         assert_eq!((is.state, is.token), (State::Intact, Some(Uuid::from_u128(5))));
         assert_eq!(secret.labels()["team"], "data");
@@ -236,7 +258,7 @@ mod tests {
             endpoint("http://db", Some("an authority")),
         ] {
             assert_eq!(token_secret(&user, &secret, &other).state, State::Modified);
-            let secret = object(&user, "cart-token", &made(), &other).unwrap();
+            let secret = object(&user, "cart-token", made(), &other).unwrap();
             assert_eq!(token_secret(&user, &secret, &other).state, State::Intact);
         }
         for &name in KEYS.as_flattened() {
@@ -252,7 +274,7 @@ mod tests {
     #[test]
     fn obsolete_ca_is_removed_from_the_secret() {
         for (at, goes) in [(here(), false), (endpoint("http://db.shop.svc:8080", None), true)] {
-            let secret = object(&user(), "cart-token", &made(), &at).unwrap();
+            let secret = object(&user(), "cart-token", made(), &at).unwrap();
             let patch = patch(&secret, &at).unwrap();
             for name in [CA, "KVS_SECRET_CA"] {
                 assert_eq!(patch["data"].get(name).is_some_and(Value::is_null), goes);
@@ -264,7 +286,7 @@ mod tests {
     fn own_secret_is_taken_back_and_others_are_not() {
         let user = user();
         let state = |secret: &Secret| token_secret(&user, secret, &here()).state;
-        let mut secret = object(&user, "cart-token", &made(), &here()).unwrap();
+        let mut secret = object(&user, "cart-token", made(), &here()).unwrap();
         secret.owner_references_mut()[0].uid = "u2".into();
         assert_eq!(state(&secret), State::Modified);
         secret.owner_references_mut()[0].name = "clerk".into();

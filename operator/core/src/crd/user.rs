@@ -1,11 +1,16 @@
 //! `KvsUser`: a user account of a cluster.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube_derive::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::kubernetes::{immutable, merge_by_type, rules};
+use super::kubernetes::{
+    ANNOTATION_NAMES, LABEL_NAMES, LABEL_VALUE, immutable, merge_by_type, rules, with_fields_of,
+};
+use super::pods::RESERVED;
 use super::site::SITE_NAME;
 
 /// A user of a `KvsCluster`, with a token in a Secret or authenticated by a pod's ServiceAccount.
@@ -173,6 +178,7 @@ pub struct ServiceAccountName {
 /// A token in a Secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(transform = with_fields_of::<SecretMetadata>)]
 pub struct UserToken {
     /// Name of the Secret, which must not exist yet. It gets the keys `token`, `url` with the address of the
     /// cluster, and `ca.crt` if the cluster's certificate has one. For `envFrom`, it has the same as `KVS_SECRET_TOKEN`,
@@ -191,6 +197,24 @@ pub struct UserToken {
         "spec.token.ttl must be 10m or more, in minutes, hours or days, as 90m, 24h or 7d",
     )])))]
     pub ttl: String,
+}
+
+/// Further fields of `spec.token`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SecretMetadata {
+    /// Labels of the Secret.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(extend(
+        "maxProperties" = 64,
+        "additionalProperties" = { "type": "string", "pattern": LABEL_VALUE },
+        "x-kubernetes-validations" = rules(&[LABEL_NAMES, RESERVED])
+    ))]
+    pub labels: BTreeMap<String, String>,
+
+    /// Annotations of the Secret, for example for a tool that copies it to other namespaces.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(extend("maxProperties" = 64, "x-kubernetes-validations" = rules(&[ANNOTATION_NAMES, RESERVED])))]
+    pub annotations: BTreeMap<String, String>,
 }
 
 fn day() -> String {

@@ -337,10 +337,24 @@ fn the_owner_is_the_name_of_a_site() {
 }
 
 #[test]
+fn the_secret_of_a_user_takes_valid_names_that_are_not_the_operators() {
+    for field in ["labels", "annotations"] {
+        for (name, says) in [
+            ("example.org/copy", None),
+            ("a b", Some("at most 63 letters")),
+            ("kvs.kalzu.dev/token-id", Some("the operator's own")),
+        ] {
+            let token = json!({ "secretName": "a", field: { name: "1" } });
+            check("KvsUser", &cart(json!({ "token": token })), None, says);
+        }
+    }
+}
+
+#[test]
 fn every_rule_has_a_test() {
     let rules = |kind: &str| schema(kind).to_string().matches("\"rule\":").count();
     let kinds = ["KvsBackup", "KvsBackupSchedule", "KvsUser", "KvsConfigMap"];
-    assert_eq!(kinds.map(rules), [1, 3, 15, 14]);
+    assert_eq!(kinds.map(rules), [1, 3, 19, 14]);
 }
 
 #[test]
