@@ -42,7 +42,7 @@ pub fn decide(
 ) -> ScheduleDecision {
     let mut own: Vec<&KvsBackup> = backups.iter().filter(|one| is_of(one, schedule)).collect();
     own.sort_by_key(|one| created_at(one));
-    match schedule.spec.schedule.parse::<Schedule>() {
+    match Schedule::with_zone(&schedule.spec.schedule) {
         Ok(cron) => decide_due(schedule, &own, &cron, now),
         Err(error) => {
             let ready =

@@ -47,8 +47,8 @@ pub struct KvsBackupScheduleSpec {
     #[schemars(length(min = 1, max = 40))]
     pub cluster: String,
 
-    /// Schedule in UTC as five cron fields: minute, hour, day of month, month, day of week. `0 3 * * *` runs
-    /// at 03:00 every day. Missed runs are made up for once.
+    /// Schedule as five cron fields: minute, hour, day of month, month, day of week. `0 3 * * *` runs at 03:00 UTC
+    /// every day, and `CRON_TZ=Europe/Helsinki 0 3 * * *` at 03:00 in that time zone. Missed runs are made up for once.
     #[schemars(length(min = 9, max = 128), extend("x-kubernetes-validations" = cron()))]
     pub schedule: String,
 
@@ -67,11 +67,12 @@ const fn seven() -> i32 {
     7
 }
 
-/// Validates the format. Days that no month has are reported by the operator.
+/// Validates the format. Days that no month has and unknown time zones are reported by the operator.
 fn cron() -> Value {
     const WRITE: &str = "spec.schedule must be five cron fields in UTC, as in `0 3 * * *`: minute 0-59, \
          hour 0-23, day of the month 1-31, month 1-12, day of the week 0-7; each *, a number, a range \
-         a-b, either with a step /n, or a list of those with commas";
+         a-b, either with a step /n, or a list of those with commas. For another time zone, begin with its \
+         name, as in `CRON_TZ=Europe/Helsinki 0 3 * * *`";
     let field = |value: &str| {
         let part = format!("([*]|({value})(-({value}))?)(/[1-9][0-9]?)?");
         format!("{part}(,{part})*")
@@ -80,7 +81,7 @@ fn cron() -> Value {
     let weekday = "[0-7]|(?i:sun|mon|tue|wed|thu|fri|sat)";
     let fields = ["[0-5]?[0-9]", "[01]?[0-9]|2[0-3]", "0?[1-9]|[12][0-9]|3[01]", month, weekday];
     let whole = fields.map(field).join(" +");
-    rules(&[(&format!("self.matches('^ *{whole} *$')"), WRITE)])
+    rules(&[(&format!("self.matches('^ *(CRON_TZ=[-+_/A-Za-z0-9]+ +)?{whole} *$')"), WRITE)])
 }
 
 /// State of a schedule.

@@ -172,3 +172,12 @@ fn unchanged_status_is_equal() {
         first
     );
 }
+
+#[test]
+fn a_schedule_runs_in_its_time_zone() {
+    let in_zone = |zone: &str| {
+        at(&every_minute(json!({ "schedule": format!("CRON_TZ={zone} 0 3 * * *") })), &[]).status
+    };
+    assert_eq!(json!(in_zone("Europe/Helsinki").next), "2023-11-15T01:00:00Z");
+    assert!(in_zone("Europe/Espoo").message.unwrap().contains("is not a time zone"));
+}

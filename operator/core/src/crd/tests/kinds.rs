@@ -60,8 +60,9 @@ fn schedule_rule_matches_the_nodes_parser() {
         "00 03 01 01 0",
         "  0   3 * * *  ",
         "1-5,7 * * * *",
+        "CRON_TZ=America/Port-au-Prince 0 3 * * *",
     ] {
-        assert!(good.parse::<kvs_config::Schedule>().is_ok(), "{good}");
+        assert!(kvs_config::Schedule::with_zone(good).is_ok(), "{good}");
         check("KvsBackupSchedule", &nightly(good), None, None);
     }
     for bad in [
@@ -78,9 +79,10 @@ fn schedule_rule_matches_the_nodes_parser() {
         "@daily xxxxx",
         "*/0 3 * * *",
         "0,, 3 * * *",
+        "CRON_TZ= 0 3 * * *",
         "a b c d e",
     ] {
-        assert!(bad.parse::<kvs_config::Schedule>().is_err(), "{bad}");
+        assert!(kvs_config::Schedule::with_zone(bad).is_err(), "{bad}");
         check("KvsBackupSchedule", &nightly(bad), None, Some("five cron fields in UTC"));
     }
 }
