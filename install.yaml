@@ -32,6 +32,12 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - jsonPath: .status.state
+      name: State
+      type: string
+    - jsonPath: .status.lastBackup.time
+      name: Backup
+      type: date
     - jsonPath: .status.message
       name: Message
       priority: 1
@@ -2977,7 +2983,7 @@ spec:
               conditions:
                 description: |-
                   `Ready`, `Available`, `Progressing`, `Degraded`, `Converged`, `StorageReady`, `Paused`, `UpdateAvailable`,
-                  `Initialized`; and while they apply, `FoundedApart`, `StoreKept`, `RestoreSkipped`, `ReplacementSkipped`,
+                  `Initialized`, `BackedUp`; and while they apply, `FoundedApart`, `StoreKept`, `RestoreSkipped`, `ReplacementSkipped`,
                   `MemberWithoutPod`, `OverrideExpired`, `MonitoringSkipped`, `UnsupportedSize`, `RemoteMember`, `Linked`,
                   `TlsChanging`, `UsersOrphaned`.
                 items:
@@ -3055,6 +3061,21 @@ spec:
                 description: URL for clients within the Kubernetes cluster.
                 nullable: true
                 type: string
+              lastBackup:
+                description: The newest backup that a node has made, on request or on a schedule.
+                nullable: true
+                properties:
+                  name:
+                    description: Name of the backup, for `kvs backup restore`.
+                    type: string
+                  time:
+                    description: Time of its snapshot.
+                    format: date-time
+                    type: string
+                required:
+                - name
+                - time
+                type: object
               links:
                 description: The links between this site and others.
                 items:
@@ -3227,6 +3248,10 @@ spec:
                 type: integer
               selector:
                 description: Label selector of the pods, for autoscalers.
+                nullable: true
+                type: string
+              state:
+                description: "The conditions in one word: `Settled`, `Progressing`, `Degraded`, `Unlinked`, `Paused`, `Hibernated` or `Down`."
                 nullable: true
                 type: string
               template:
@@ -3477,16 +3502,16 @@ spec:
                 type: integer
               schedule:
                 description: |-
-                  Schedule in UTC as five cron fields: minute, hour, day of month, month, day of week. `0 3 * * *` runs
-                  at 03:00 every day. Missed runs are made up for once.
+                  Schedule as five cron fields: minute, hour, day of month, month, day of week. `0 3 * * *` runs at 03:00 UTC
+                  every day, and `CRON_TZ=Europe/Helsinki 0 3 * * *` at 03:00 in that time zone. Missed runs are made up for once.
                 maxLength: 128
                 minLength: 9
                 type: string
                 x-kubernetes-validations:
-                - message: "spec.schedule must be five cron fields in UTC, as in `0 3 * * *`: minute 0-59, hour 0-23, day of the month 1-31, month 1-12, day of the week 0-7; each *, a number, a range a-b, either with a step /n, or a list of those with commas"
+                - message: "spec.schedule must be five cron fields in UTC, as in `0 3 * * *`: minute 0-59, hour 0-23, day of the month 1-31, month 1-12, day of the week 0-7; each *, a number, a range a-b, either with a step /n, or a list of those with commas. For another time zone, begin with its name, as in `CRON_TZ=Europe/Helsinki 0 3 * * *`"
                   rule: >-
-                    self.matches('^
-                    *([*]|([0-5]?[0-9])(-([0-5]?[0-9]))?)(/[1-9][0-9]?)?(,([*]|([0-5]?[0-9])(-([0-5]?[0-9]))?)(/[1-9][0-9]?)?)*
+                    self.matches('^ *(CRON_TZ=[-+_/A-Za-z0-9]+
+                    +)?([*]|([0-5]?[0-9])(-([0-5]?[0-9]))?)(/[1-9][0-9]?)?(,([*]|([0-5]?[0-9])(-([0-5]?[0-9]))?)(/[1-9][0-9]?)?)*
                     +([*]|([01]?[0-9]|2[0-3])(-([01]?[0-9]|2[0-3]))?)(/[1-9][0-9]?)?(,([*]|([01]?[0-9]|2[0-3])(-([01]?[0-9]|2[0-3]))?)(/[1-9][0-9]?)?)* +([*]|(0?[1-9]|[12][0-9]|3[01])(-(0?[1-9]|[12][0-9]|3[01]))?)(/[1-9][0-9]?)?(,([*]|(0?[1-9]|[12][0-9]|3[01])(-(0?[1-9]|[12][0-9]|3[01]))?)(/[1-9][0-9]?)?)* +([*]|(0?[1-9]|1[0-2]|(?i:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec))(-(0?[1-9]|1[0-2]|(?i:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)))?)(/[1-9][0-9]?)?(,([*]|(0?[1-9]|1[0-2]|(?i:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec))(-(0?[1-9]|1[0-2]|(?i:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)))?)(/[1-9][0-9]?)?)* +([*]|([0-7]|(?i:sun|mon|tue|wed|thu|fri|sat))(-([0-7]|(?i:sun|mon|tue|wed|thu|fri|sat)))?)(/[1-9][0-9]?)?(,([*]|([0-7]|(?i:sun|mon|tue|wed|thu|fri|sat))(-([0-7]|(?i:sun|mon|tue|wed|thu|fri|sat)))?)(/[1-9][0-9]?)?)* *$')
               suspend:
                 default: false
@@ -3727,6 +3752,49 @@ spec:
                 description: "Keeps a valid token in a Secret, and renews it before it expires (default: no token)."
                 nullable: true
                 properties:
+                  annotations:
+                    additionalProperties:
+                      type: string
+                    description: >-
+                      Annotations of the Secret, for example for a tool that copies it to other
+                      namespaces.
+                    maxProperties: 64
+                    type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        the name of an annotation has at most 63 letters, digits, hyphens, underscores
+                        and dots, begins and ends with a letter or digit, and may follow a domain and a
+                        slash, as example.org/team
+                      rule: >-
+                        self.all(k,
+                        k.matches('(?i)^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                    - message: >-
+                        kvs.kalzu.dev/… and the name, instance, component and managed-by of
+                        app.kubernetes.io/ are the operator's own; choose others
+                      rule: >-
+                        self.all(k, !k.startsWith('kvs.kalzu.dev/') &&
+                        !k.matches('^app[.]kubernetes[.]io/(name|instance|component|managed-by)$'))
+                  labels:
+                    additionalProperties:
+                      pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$
+                      type: string
+                    description: Labels of the Secret.
+                    maxProperties: 64
+                    type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        the name of a label has at most 63 letters, digits, hyphens, underscores and
+                        dots, begins and ends with a letter or digit, and may follow a domain and a slash,
+                        as example.org/team
+                      rule: >-
+                        self.all(k,
+                        k.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                    - message: >-
+                        kvs.kalzu.dev/… and the name, instance, component and managed-by of
+                        app.kubernetes.io/ are the operator's own; choose others
+                      rule: >-
+                        self.all(k, !k.startsWith('kvs.kalzu.dev/') &&
+                        !k.matches('^app[.]kubernetes[.]io/(name|instance|component|managed-by)$'))
                   secretName:
                     description: |-
                       Name of the Secret, which must not exist yet. It gets the keys `token`, `url` with the address of the
