@@ -4,6 +4,7 @@ mod binding;
 mod check;
 mod sessions;
 mod traffic;
+mod uploads;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -60,6 +61,7 @@ pub(crate) async fn serve(listen: SocketAddr) -> Result<(), Failure> {
         .route("/binding/states", post(bound_states))
         .route("/check", post(check))
         .route("/ask", post(ask))
+        .route("/upload", post(upload))
         .with_state(agent);
     let listener = tokio::net::TcpListener::bind(listen).await?;
     let mut ended = signal(SignalKind::terminate())?;
@@ -142,6 +144,10 @@ async fn bound_states(State(agent): State<Arc<Agent>>) -> Answered {
 async fn check(State(agent): State<Arc<Agent>>, body: Bytes) -> Result<Answered, Answered> {
     let Check { at, token } = read(&body)?;
     Ok(json(&check::check(&agent.http, &agent.ledger, &at, token.as_deref()).await))
+}
+
+async fn upload(State(agent): State<Arc<Agent>>, body: Bytes) -> Result<Answered, Answered> {
+    Ok(json(&uploads::send(&agent.http, &read(&body)?).await))
 }
 
 async fn ask(State(agent): State<Arc<Agent>>, body: Bytes) -> Result<Answered, Answered> {

@@ -10,7 +10,7 @@ use kube::{Client, Error, ResourceExt};
 use kvs_operator_core::names::Names;
 use serde_json::{Value, json};
 
-use crate::failure::Failure;
+use crate::failure::{Failure, expect};
 use crate::wait::until;
 
 /// Cluster-scoped kinds.
@@ -151,6 +151,14 @@ pub(crate) fn is_ready(pod: &Pod) -> bool {
         one.type_ == "Ready" && one.status == "True"
     };
     pod.metadata.deletion_timestamp.is_none() && conditions.into_iter().flatten().any(ready)
+}
+
+/// Fails if a container of these pods has ended, such as for lack of memory.
+pub(crate) fn expect_no_restart(pods: Vec<Pod>) -> Result<(), Failure> {
+    let containers = pods.into_iter().filter_map(|pod| pod.status?.container_statuses).flatten();
+    let mut states = containers.flat_map(|container| [container.state, container.last_state]);
+    let ended = states.find_map(|state| state?.terminated).map(|it| (it.reason, it.exit_code));
+    expect(ended.is_none(), || format!("a container has ended: {ended:?}"))
 }
 
 /// URLs of the nodes in these pods.

@@ -99,3 +99,11 @@ pub(crate) struct Answer {
     pub(crate) status: u16,
     pub(crate) body: String,
 }
+
+/// Batches of the largest size, which are sent at the same time.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Uploads {
+    pub(crate) url: String,
+    pub(crate) token: String,
+    pub(crate) count: usize,
+}

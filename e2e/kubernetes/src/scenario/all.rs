@@ -295,6 +295,14 @@ pub(super) static ALL: &[Scenario] = &[
         run: |testbed, namespace| Box::pin(scale::run(testbed, namespace)),
     },
     Scenario {
+        name: "config-map-scale",
+        criteria: "the operator starts with 1,000 new KvsConfigMaps, and then with 1,000 settled ones: it stays within its \
+                   default limit of memory, issues a token within 30 s, and writes none of them again",
+        gate: false,
+        requires: &[Requirement::AuditLog],
+        run: |testbed, namespace| Box::pin(scale::config_maps::run(testbed, namespace)),
+    },
+    Scenario {
         name: "helm",
         criteria: "an operator for one namespace from its chart; a cluster installed, upgraded, uninstalled and \
                    reinstalled, also as another release: it keeps its data; permutations of values render and pass a \
@@ -442,7 +450,7 @@ pub(super) static ALL: &[Scenario] = &[
         name: "users",
         criteria: "a KvsUser's token is only for its prefix, is renewed after its Secret or its user is deleted, and \
                    is revoked with the KvsUser; users and Secrets of others do not change; \
-                   declared groups and quotas follow the manifest",
+                   declared groups and quotas, and the labels of a Secret, follow the manifest",
         gate: false,
         requires: &[],
         run: |testbed, namespace| Box::pin(users::run(testbed, namespace)),
@@ -482,8 +490,8 @@ pub(super) static ALL: &[Scenario] = &[
     },
     Scenario {
         name: "memory-limit",
-        criteria: "a node with default settings and a limit of 256Mi imports and exports 200 MB without a restart; a cache \
-                   above the limit is reported",
+        criteria: "a node with default settings and a limit of 256Mi imports and exports 200 MB, and gets 4 and 12 \
+                   batches of 16 MB at once, without a restart; a cache above the limit is reported",
         gate: false,
         requires: &[],
         run: |testbed, namespace| Box::pin(memory::run(testbed, namespace)),
@@ -501,7 +509,8 @@ pub(super) static ALL: &[Scenario] = &[
                    mixed state in 50 changes while the operator is killed; a rollback is reverted with an event, or holds \
                    until the files are corrected; an invalid change writes nothing, and fails the \
                    waits of kubectl and Helm; a Secret with a mode; an undecrypted or ambiguous password is \
-                   refused; a Job with stages; more entries than a deployment takes",
+                   refused; a Job with stages; more entries than a deployment takes; a reinstalled KvsConfigMap \
+                   replaces its own keys",
         gate: false,
         requires: &[Requirement::Helm],
         run: |testbed, namespace| Box::pin(deployments::run(testbed, namespace)),
@@ -511,7 +520,7 @@ pub(super) static ALL: &[Scenario] = &[
         criteria: "examples/kubernetes/config-map.yaml: a changed key is in the ConfigMap within 2 s; edited and \
                    deleted objects are restored within 5 s, also a Secret; objects of others and colliding names are \
                    reported and change nothing; while the cluster is hibernated, the last content stays; keys follow \
-                   a ConfigMap",
+                   a ConfigMap; a refusal has one status and one event",
         gate: false,
         requires: &[],
         run: |testbed, namespace| Box::pin(config_map::run(testbed, namespace)),
@@ -520,7 +529,7 @@ pub(super) static ALL: &[Scenario] = &[
         name: "backups",
         criteria: "KvsBackups with the operator killed or stopped as each is created: each backup is made once or \
                    reported as failed; a schedule makes one at a time and keeps the specified number; \
-                   a download; backups on a volume start a cluster, also with join_only",
+                   the cluster shows its last backup and a target that fails; a download; backups on a volume start a cluster, also with join_only",
         gate: false,
         requires: &[Requirement::Plugin],
         run: |testbed, namespace| Box::pin(backups::run(testbed, namespace)),

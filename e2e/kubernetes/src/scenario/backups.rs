@@ -38,6 +38,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     cluster.wait_until_settled(3, Duration::from_secs(90)).await?;
     let (first, took) = over(&cluster, "before-the-upgrade").await?;
     expect(first.phase == BackupPhase::Succeeded && first.size > Some(0), || format!("{first:?}"))?;
+    cluster_shows_backups(&cluster, first.backup.as_deref().unwrap_or_default()).await?;
     let kills = killed(&cluster).await?;
     let made = on_disks(&cluster).await?;
     let known = backups(&cluster).await?;
@@ -55,6 +56,19 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
         cluster.testbed.describe_kill(),
         made.len(),
     ))
+}
+
+/// No `KvsBackup` reports the target of the second cluster.
+async fn cluster_shows_backups(cluster: &Cluster, last: &str) -> Result<(), Failure> {
+    let failing = Cluster::new(&cluster.testbed, &cluster.namespace, "failing");
+    failing.make(json!({ "replicas": 1, "config": { "backup_target": "/read-only" } })).await?;
+    cluster.wait_for_condition("BackedUp", "True", last, MADE).await?;
+    failing.wait_for_condition("BackedUp", "False", "BackupFailed: failing-0: ", MADE).await?;
+    failing.wait_for_condition("Degraded", "True", "`backup_target`", MADE).await?;
+    let script = "kubectl get kvs --no-headers | awk '{ print $1, $7, $8 ~ /^[0-9]/ }'";
+    let rows = Terminal::open(cluster).await?.shell(script).await?;
+    expect(rows == "db Settled 1\nfailing Degraded 0\n", || format!("kubectl shows {rows}"))?;
+    failing.delete().await
 }
 
 fn all(cluster: &Cluster) -> Api<KvsBackup> {

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use super::{Outcome, examples};
 use crate::failure::{Failure, expect};
+use crate::manual::Terminal;
 use crate::testbed::{Agent, Authority, Cluster, Testbed};
 use crate::wait::until;
 use crate::{kubernetes, machine};
@@ -25,6 +26,8 @@ const FOLLOWS: Duration = Duration::from_secs(2);
 const BACK: Duration = Duration::from_secs(5);
 /// Time until an edited source is noticed, which is polled.
 const POLLED: Duration = Duration::from_secs(15);
+/// More than two attempts of the operator.
+const RETRIED: &str = "12s";
 /// Time until a condition is reported.
 const REPORTED: Duration = Duration::from_secs(30);
 
@@ -131,6 +134,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let token = cluster.root_token().await?;
     let shop = Shop { cluster, agent, token };
     shop.wait_for_service().await?;
+    a_refusal_is_written_once(&shop.cluster).await?;
     let follows = object_follows_keys(&shop).await?;
     let back = object_comes_back(&shop).await?;
     refusals_are_reported(&shop).await?;
@@ -144,6 +148,30 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
          {back:.1?}; a changed source is in the keys after {polled:.1?}; objects of others, colliding names and a \
          hibernated cluster change nothing and are reported"
     ))
+}
+
+/// Each error of the node has another request ID.
+async fn a_refusal_is_written_once(cluster: &Cluster) -> Result<(), Failure> {
+    let terminal = Terminal::open(cluster).await?;
+    for pod in ["db-0", "db-1"] {
+        cluster.kvs_in(pod, &["quota", "set", "small", "--keys", "1"]).await?;
+    }
+    terminal.shell("kubectl create configmap small --from-literal=a=1 --from-literal=b=1").await?;
+    make(cluster, "small", json!({ "prefix": "small", "source": "configMap" })).await?;
+    reports(cluster, "small", "Refused", "quota").await?;
+    let watch = format!(
+        "timeout {RETRIED} kubectl get kvsconfigmap small --watch-only -o name || (($? == 124))"
+    );
+    let changes = terminal.shell(&watch).await?.lines().count();
+    expect(changes == 0, || format!("the status has changed {changes} times in {RETRIED}"))?;
+
+    terminal.shell(r#"kubectl patch configmap small -p '{"data": {"b": null}}'"#).await?;
+    reports(cluster, "small", "InSync", "").await?;
+    let list = "kubectl get events --field-selector involvedObject.name=small --sort-by=.eventTime \
+                -o jsonpath='{range .items[*]}{.reason}{.series.count} {end}'";
+    let events = terminal.shell(list).await?;
+    expect(events.trim() == "Refused Deployed", || format!("the events are {events}"))?;
+    terminal.shell("kubectl delete kvsconfigmap small").await.map(drop)
 }
 
 async fn object_follows_keys(shop: &Shop) -> Result<Duration, Failure> {

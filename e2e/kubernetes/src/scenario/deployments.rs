@@ -41,6 +41,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     team.entries_are_deployed_by_helm().await?;
     team.second_writer_is_refused().await?;
     team.job_rolls_out().await?;
+    team.own_keys_are_taken_back().await?;
     Ok(format!(
         "a binding saw {states} states of {CHANGES} changes and none was mixed, while the operator was {} {} times; \
          invalid changes wrote nothing, and failed the waits of kubectl and Helm",
@@ -226,25 +227,17 @@ impl Team {
     }
 
     async fn entries_are_deployed_by_helm(&self) -> Result<(), Failure> {
-        let chart = fs::canonicalize("e2e/kubernetes/fixtures/entries")?;
-        let release = async |values: &str| {
-            let command = format!(
-                "helm upgrade --install entries '{}' --wait --timeout 1m --set-string {values}",
-                chart.display()
-            );
-            self.terminal.shell(&command).await
-        };
         self.put("entries/port/_schema", r#"{"type":"string","pattern":"^[0-9]+$"}"#).await?;
-        release("hosts=2,host=old,port=1").await?;
+        self.release("hosts=2,host=old,port=1").await?;
         let first = self.status("entries").await?;
         expect(first.deployment.is_some() && first.not_atomic.is_none(), || format!("{first:?}"))?;
         for hosts in [2, 1_001] {
-            let released = release(&format!("hosts={hosts},host=new,port=2x")).await;
+            let released = self.release(&format!("hosts={hosts},host=new,port=2x")).await;
             expect(released.is_err(), || "Helm has accepted an invalid change".into())?;
             reports(&self.cluster, "entries", "Refused", "shop/entries/port").await?;
             self.shows("entries/host0?raw", "old").await?;
         }
-        release("hosts=1001,host=new,port=2").await?;
+        self.release("hosts=1001,host=new,port=2").await?;
         reports(&self.cluster, "entries", "InSync", "was not atomic").await?;
         self.shows("entries/host1000?raw", "new").await
     }
@@ -278,6 +271,36 @@ impl Team {
             self.shows("search/canary/index?raw", r#"{"shards":4}"#).await?;
         }
         self.shows("search/canary/_deployments", r#""state":"undone""#).await
+    }
+
+    /// A `KvsConfigMap` that is created again replaces what it has deployed, but no write of a person.
+    async fn own_keys_are_taken_back(&self) -> Result<(), Failure> {
+        let script = "kubectl delete kvsconfigmap files text shop-config
+                      cp examples/kubernetes/gitops/config/payment.yaml shop/config";
+        self.terminal.shell(script).await?;
+        self.change(7).await?;
+        self.wait("Ready", "30s").await?;
+        self.shows("config/cart?raw", r#"{"limit":7}"#).await?;
+        for port in ["3", "4"] {
+            self.release(&format!("hosts=1001,host=new,port={port}")).await?;
+            self.shows("entries/port?raw", port).await?;
+            self.terminal.shell("helm uninstall entries --wait").await?;
+        }
+        self.put("entries/host7", r#""by hand""#).await?;
+        self.shows("entries/host7?raw", "by hand").await?;
+        let released = self.release("hosts=1001,host=new,port=5").await;
+        expect(released.is_err(), || "a direct write was replaced".into())?;
+        reports(&self.cluster, "entries", "KeysTaken", "keys of others: host7;").await
+    }
+
+    /// Installs or upgrades the chart with the `KvsConfigMap` `entries`.
+    async fn release(&self, values: &str) -> Result<String, Failure> {
+        let chart = fs::canonicalize("e2e/kubernetes/fixtures/entries")?;
+        let command = format!(
+            "helm upgrade --install entries '{}' --wait --timeout 1m --set-string {values}",
+            chart.display()
+        );
+        self.terminal.shell(&command).await
     }
 
     /// Gives both files of the example this limit.

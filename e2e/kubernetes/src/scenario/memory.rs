@@ -10,12 +10,15 @@ use serde_json::json;
 
 use super::Outcome;
 use crate::failure::{Failure, expect};
-use crate::testbed::{Cluster, Testbed};
+use crate::load::Uploads;
+use crate::testbed::{Agent, Cluster, Testbed};
 use crate::{kubernetes, machine};
 
 const WITHIN: Duration = Duration::from_mins(2);
 /// Prefix, number of values and bytes of each. Together they fill the default caches.
 const IMPORTS: [(&str, usize, usize); 2] = [("small", 100_000, 256), ("large", 6_000, 32_000)];
+/// The numbers of the largest batches that arrive at the same time.
+const UPLOADS: [usize; 2] = [4, 12];
 
 pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let manifest = json!({
@@ -36,16 +39,34 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     expect(exported.trim().parse::<usize>()? >= imported, || {
         format!("{exported} lines are exported")
     })?;
-    let pods = cluster.pods().await?.into_iter();
-    let mut containers = pods.filter_map(|pod| pod.status?.container_statuses).flatten();
-    let ended = containers.find_map(|container| container.last_state?.terminated);
-    expect(ended.is_none(), || format!("the node was restarted: {ended:?}"))?;
+    kubernetes::expect_no_restart(cluster.pods().await?)?;
+    uploads_fit(&cluster).await?;
 
     cluster.change_spec(json!({ "config": { "block_cache": "512MiB" } })).await?;
     cluster.wait_for_condition("Degraded", "True", "it may use 256 MiB", WITHIN).await?;
     Ok(format!(
-        "{imported} values imported and exported in the pod, without a restart; a cache above the limit is reported"
+        "{imported} values imported and exported in the pod, and {UPLOADS:?} batches of 16 MB sent at once, without a \
+         restart; a cache above the limit is reported"
     ))
+}
+
+/// The node may refuse all but one, and may do so by closing a connection whose body it has not read.
+async fn uploads_fit(cluster: &Cluster) -> Result<(), Failure> {
+    let agent = Agent::start(&cluster.testbed, &cluster.namespace).await?;
+    let (url, token) =
+        (format!("http://db.{}.svc:8080", cluster.namespace), cluster.root_token().await?);
+    for count in UPLOADS {
+        let statuses =
+            agent.upload(&Uploads { url: url.clone(), token: token.clone(), count }).await?;
+        cluster.wait_until_settled(1, WITHIN).await?;
+        kubernetes::expect_no_restart(cluster.pods().await?)?;
+        let is_expected = |status: &u16| matches!(status, 0 | 200 | 429 | 503);
+        expect(statuses.contains(&200) && statuses.iter().all(is_expected), || {
+            format!("{count} uploads got {statuses:?}")
+        })?;
+    }
+    cluster.kvs(&["get", "uploaded/0"]).await?;
+    kubernetes::expect_no_restart(cluster.pods().await?)
 }
 
 /// Random text, which hardly compresses.

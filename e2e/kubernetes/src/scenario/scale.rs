@@ -1,5 +1,7 @@
 //! Many clusters with one operator.
 
+pub(super) mod config_maps;
+
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Pod;
@@ -10,7 +12,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::Outcome;
-use crate::audit;
+use crate::audit::{self, Audit, Request};
 use crate::failure::{Failure, expect};
 use crate::testbed::{Cluster, OPERATOR_NAMESPACE, Testbed};
 use crate::wait::until;
@@ -77,13 +79,18 @@ fn is_settled(cluster: &KvsCluster) -> bool {
         && status.observed_generation == cluster.metadata.generation
 }
 
-/// Resident memory of the leader, from its metrics.
+/// Resident memory of the leader.
 async fn memory(testbed: &Testbed) -> Result<u64, Failure> {
+    metric(testbed, "resident_memory_bytes").await
+}
+
+/// A metric of the leader, by its name without the prefix, and with its labels.
+async fn metric(testbed: &Testbed, series: &str) -> Result<u64, Failure> {
     let (leader, _) = testbed.leader(Duration::from_secs(30)).await?;
-    let text = metrics(&testbed.client, &leader).await?;
-    let line =
-        text.lines().find_map(|line| line.strip_prefix("kvs_operator_resident_memory_bytes "));
-    let missing = || Failure::new("the operator has no metric of its memory");
+    let (text, start) =
+        (metrics(&testbed.client, &leader).await?, format!("kvs_operator_{series} "));
+    let line = text.lines().find_map(|line| line.strip_prefix(&start));
+    let missing = || Failure::new(format!("the operator has no metric {series}"));
     line.and_then(|number| number.trim().parse().ok()).ok_or_else(missing)
 }
 
@@ -96,19 +103,28 @@ async fn writes_of_a_restart(testbed: &Testbed) -> Result<String, Failure> {
     if !testbed.has_audit() {
         return Ok("not counted".into());
     }
+    stop_operators(testbed).await?;
+    let from = testbed.audit()?;
+    testbed.scale_operator(2).await?;
+    testbed.leader(Duration::from_mins(1)).await?;
+    sleep(Duration::from_secs(30)).await;
+    expect_no_write(&from, |_| true)?;
+    Ok("0".into())
+}
+
+async fn stop_operators(testbed: &Testbed) -> Result<(), Failure> {
     testbed.scale_operator(0).await?;
     let pods: Api<Pod> = Api::namespaced(testbed.client.clone(), OPERATOR_NAMESPACE);
     until("no operator is left", Duration::from_secs(30), async || {
         Ok(pods.list(&ListParams::default()).await?.items.is_empty().then_some(()))
     })
-    .await?;
-    let from = testbed.audit()?;
-    testbed.scale_operator(2).await?;
-    testbed.leader(Duration::from_mins(1)).await?;
-    sleep(Duration::from_secs(30)).await;
-    let requests = from.of_operator()?;
-    let writes: Vec<_> =
-        requests.into_iter().filter(|one| one.writes() && !one.is_lease()).collect();
-    expect(writes.is_empty(), || format!("a restart wrote:\n{}", audit::lines(&writes)))?;
-    Ok("0".into())
+    .await
+    .map(drop)
+}
+
+/// Fails if the operator has made a write that counts, except to its lease.
+fn expect_no_write(from: &Audit, counts: impl Fn(&Request) -> bool) -> Result<(), Failure> {
+    let mut writes = from.of_operator()?;
+    writes.retain(|one| one.writes() && !one.is_lease() && counts(one));
+    expect(writes.is_empty(), || format!("a restart wrote:\n{}", audit::lines(&writes)))
 }

@@ -122,6 +122,8 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     guarded.serves_pod("cart").await?;
     guarded.wait_for_condition("cart", "AsAsked").await?;
 
+    secret_has_own_metadata(&guarded, &first).await?;
+
     // Deleted Secrets and users are recreated.
     let other = json!({ "scopes": ["read:shop", "write:shop"], "token": { "secretName": OTHER } });
     beside(&guarded, "clerk", other).await?;
@@ -176,6 +178,26 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
         "groups and quotas as declared; a token in {took:.1?}, only for its prefix; another one {secret:.0?} after its Secret was deleted, \
          and {user:.0?} after a user was; users and Secrets of others unchanged; revoked with its KvsUser"
     ))
+}
+
+/// Labels and annotations follow the spec, and the token stays.
+async fn secret_has_own_metadata(guarded: &Guarded, token: &str) -> Result<(), Failure> {
+    const NAME: &str = "example.org/copy";
+    let (users, secrets): (Api<KvsUser>, Api<Secret>) =
+        (guarded.cluster.of(), guarded.cluster.of());
+    for wanted in [Some("a"), Some("b"), None] {
+        let fields = json!({ "labels": { NAME: wanted }, "annotations": { NAME: wanted } });
+        let patch = Patch::Merge(json!({ "spec": { "token": fields } }));
+        users.patch("cart", &PatchParams::default(), &patch).await?;
+        until(&format!("the Secret has {wanted:?}"), SOON, async || {
+            let secret = secrets.get(SECRET).await?;
+            let found = [secret.labels(), secret.annotations()].map(|all| all.get(NAME));
+            Ok((found.map(|it| it.map(String::as_str)) == [wanted; 2]).then_some(()))
+        })
+        .await?;
+    }
+    let (now, _) = guarded.token(SECRET, SOON, "").await?;
+    expect(now == token, || "a label has replaced the token".into())
 }
 
 /// Deletes `KvsUser`s and applies them again, as the reinstallation of a chart does.

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::Testbed;
 use crate::failure::{Failure, expect};
 use crate::kubernetes;
-use crate::load::{Answer, Ask, BindOrder, Check, Checked, Order, Report, SessionOrder};
+use crate::load::{Answer, Ask, BindOrder, Check, Checked, Order, Report, SessionOrder, Uploads};
 use crate::wait::until;
 
 /// Default name of the agent's pod.
@@ -322,6 +322,12 @@ impl Agent {
         })
         .await?;
         Ok(found)
+    }
+
+    /// Returns the status of each upload, and 0 for a broken connection.
+    pub(crate) async fn upload(&self, uploads: &Uploads) -> Result<Vec<u16>, Failure> {
+        self.wait_until_reachable(&uploads.url).await?;
+        self.order("upload", uploads).await
     }
 
     /// Sends a request from within the cluster.
