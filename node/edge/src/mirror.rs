@@ -1,7 +1,7 @@
 //! The mirror, which one node of an edge runs. Each [step](Mirror::step) does a bounded part of each of these:
 //!
 //! 1. It reports to the hub (`report.rs`), and follows the prefixes that the hub assigns (`assignment.rs`).
-//! 2. It copies the keys that have changed at the edge (`copy.rs`), unless the hub knows better (`verdict.rs`).
+//! 2. It copies the keys that have changed at the edge (`copy.rs`), unless the hub knows better (`history.rs`).
 //! 3. It compares a page of a prefix (`compare.rs`): after its start, after a long interruption or missed changes, and
 //!    daily. The cursors of both stores are taken before that, so nothing falls between a comparison and the changes.
 //! 4. It waits for changes at the hub. It writes pulled keys once they are whole (`settle.rs`), and confirms the
@@ -21,31 +21,26 @@ mod buffer;
 mod compare;
 mod confirm;
 mod copy;
-mod facts;
-mod fork;
-mod gaps;
+mod history;
 mod host;
 mod prefixes;
-mod pushes;
 mod report;
 mod settle;
-mod spare;
 mod stale;
-mod verdict;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kvs_types::{Timestamp, UnixMillis};
+use kvs_types::Timestamp;
 
 use self::assignment::Transition;
 use self::compare::Phase;
 use self::confirm::Stored;
 use self::copy::{Corrections, Unsent};
-pub use self::fork::{Journal, Journals};
+use self::history::{History, Moment};
+pub use self::history::{Journal, Journals};
 pub use self::host::{Fault, Host, Incoming, Local, LocalChanges, State};
 pub use self::prefixes::FoundCopies;
-use self::pushes::Downtime;
 use self::report::Reported;
 pub use self::settle::PATIENCE;
 use self::settle::{Held, PARTIAL};
@@ -64,7 +59,7 @@ const SHOWN_REFUSALS: usize = 10;
 pub struct Mirror<H> {
     pub host: H,
     state: State,
-    started: UnixMillis,
+    history: History,
     /// One for each prefix of the state.
     phases: Vec<Phase>,
     local_cursor: Option<String>,
@@ -90,11 +85,6 @@ pub struct Mirror<H> {
     refused: BTreeMap<String, Unsent>,
     refused_retry: Backoff,
     corrections: Corrections,
-    /// The uptime at which another store last pushed under this name, while the mirror ran.
-    clone_seen: Option<Duration>,
-    downtime: Option<Downtime>,
-    /// The hub's timestamp of the first report since the start, if it keeps receipts.
-    first_report: Option<UnixMillis>,
     transition: Transition,
     retry: Backoff,
 }
@@ -116,20 +106,16 @@ impl Backoff {
 impl<H: Host> Mirror<H> {
     pub fn new(host: H, mut state: State) -> Self {
         state.journal = host.journals().remove(&host.node()).unwrap_or_default();
-        state.pushes.runs.begin(host.run(), &mut state.journal);
-        if state.contact.is_none() {
-            state.takeover.backdate(host.run().after);
-        }
+        let history = History::start(&mut state, host.run(), host.timestamp());
         // The state does not name all refused keys, so only a comparison finds them again.
         let had_refusals = std::mem::take(&mut state.status.pending_writes) > 0;
         if state.has_new_pushed_prefix() || had_refusals {
             state.mark_all_pending();
         }
         let mut mirror = Self {
-            started: host.timestamp(),
+            history,
             host,
             phases: state.status.prefixes.iter().map(|_| Phase::default()).collect(),
-            downtime: Downtime::before(&state),
             state,
             local_cursor: None,
             hub_cursor: None,
@@ -146,8 +132,6 @@ impl<H: Host> Mirror<H> {
             refused: BTreeMap::new(),
             refused_retry: Backoff::default(),
             corrections: Corrections::default(),
-            clone_seen: None,
-            first_report: None,
             transition: Transition::default(),
             retry: Backoff::default(),
         };
@@ -244,8 +228,8 @@ impl<H: Host> Mirror<H> {
             self.state.pushed_up_to = changes.latest;
             if self.deferred_keys().next().is_none() {
                 self.sent_up_to[0] = changes.complete_up_to;
-                self.confirm_forks();
-                (self.state.pushes.forks, self.state.pushes.hub_went_back) = (Vec::new(), None);
+                let now = self.moment();
+                History::note_settled(&mut self.state, &now);
             }
             if self.refused.is_empty() {
                 self.state.delivered_up_to = changes.complete_up_to;
@@ -286,7 +270,7 @@ impl<H: Host> Mirror<H> {
             is_holding: self.is_holding(),
             told: self.stored.stamp(),
             confirmation: self.confirmation(),
-            awaited: self.end_of_gaps(),
+            awaited: self.state.pushes.end_of_gaps(),
         });
         let response = if wait {
             let patience = self.next_due().saturating_sub(self.host.uptime());
@@ -345,8 +329,8 @@ impl<H: Host> Mirror<H> {
             // Only what was sent before this request: a late push of a deleted key would have been in its answer.
             self.state.confirmed_up_to = self.state.confirmed_up_to.max(self.sent_up_to[1]);
             self.sent_up_to[1] = self.sent_up_to[0];
-            if !lacks_awaited {
-                self.close_gaps();
+            if !lacks_awaited && self.refused.is_empty() {
+                self.state.pushes.close_gaps();
             }
         }
         Ok(())
@@ -408,9 +392,17 @@ impl<H: Host> Mirror<H> {
             .or(self.transition.problem(&status.name))
             .or(status.problem())
             .or(self.state.is_partial.then(|| PARTIAL.to_owned()))
-            .or_else(|| self.clone_problem())
+            .or_else(|| self.history.clone_problem(self.host.uptime()))
             .or(kept)
             .or(cut_off)
+    }
+
+    fn moment(&self) -> Moment {
+        let (host, node) = (&self.host, self.host.node());
+        let mut journals = host.journals();
+        journals.insert(node, self.state.journal.clone());
+        let (now, uptime) = (host.now(), host.uptime());
+        Moment { node, run: host.run(), journals, is_in_sync: host.is_in_sync(), now, uptime }
     }
 
     pub async fn save(&mut self) -> Result<(), Fault> {

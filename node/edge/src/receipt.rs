@@ -49,7 +49,12 @@ pub struct Ticket {
     pub listed: Vec<u64>,
 }
 
-/// A time in which another disk of the edge may have pushed, by the hub's timestamps: see `mirror/gaps.rs`.
+/// A time in which an earlier disk of the edge may have pushed without a receipt, by the hub's timestamps.
+///
+/// The node of the hub that answers may lag behind the one that took those pushes, and the next receipt then replaces
+/// theirs. But they are all dated between the edge's last contact before a start and its first one after it. So the hub
+/// keeps a value or a delete from such a gap until the edge has listed it as a conflict. A gap ends once the hub has all
+/// writes of that time, and the edge has followed them, which normally takes a minute.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gap {
     pub from: UnixMillis,

@@ -6,9 +6,10 @@ use std::time::Duration;
 use kvs_types::VersionId;
 use thiserror::Error;
 
-use super::verdict::{Obstacle, Verdict, judge};
+use super::history::History;
+use super::history::verdict::{Obstacle, Verdict, judge};
 use super::{Fault, Host, Incoming, Local, Mirror, unexpected};
-use crate::message::{Entry, MAX_KEYS, Outcome, Request, Response};
+use crate::message::{Entry, MAX_KEYS, Outcome, Push, Request, Response};
 use crate::receipt::Ticket;
 use crate::status::Direction;
 
@@ -106,25 +107,27 @@ impl<H: Host> Mirror<H> {
     ) -> Result<(), Fault> {
         let is_echoed = |local: &Local| echoes.get(&local.entry.key) == Some(&local.entry.hash());
         let locals = locals.into_iter().filter(|local| !is_echoed(local));
+        let now = self.moment();
         let (mut doubtful, mut pushed): (Vec<_>, Vec<_>) =
-            locals.partition(|local| self.is_doubtful(at, local));
+            locals.partition(|local| self.history.case(&self.state, &now, at, local).is_doubtful());
         while !doubtful.is_empty() {
             let keys = doubtful.iter().map(|local| local.entry.key.clone()).collect();
             let entries = self.read_hub(keys).await?;
             let (mut writes, mut settled) = (Vec::new(), Vec::new());
-            self.confirm_forks();
+            let now = self.moment();
+            History::confirm_forks(&mut self.state, &now);
             for (local, hub) in doubtful.drain(..entries.len()).zip(entries) {
                 if local.entry.content == hub.content {
                     settled.push(hub.key);
                     continue;
                 }
-                let facts = self.facts(at, &local, &hub);
+                let facts = self.history.case(&self.state, &now, at, &local).facts(&hub);
                 match judge(facts) {
                     Verdict::Wait(obstacle) => {
                         self.refused.insert(hub.key, Unsent::Deferred(obstacle));
                     }
                     Verdict::Push { is_conflict } => {
-                        writes.extend(is_conflict.then(|| self.losing(hub)));
+                        writes.extend(is_conflict.then(|| History::losing(&self.state, hub)));
                         pushed.push(local);
                     }
                     Verdict::Return { is_conflict } => {
@@ -159,13 +162,13 @@ impl<H: Host> Mirror<H> {
             let (Incoming::Returned(hub, _) | Incoming::Winning(hub, _)) = write else { continue };
             let found = self.host.read(std::slice::from_ref(&hub.key)).await?;
             if found.iter().any(|local| local.entry.content != hub.content) {
-                overtaken.push(self.losing(hub));
+                overtaken.push(History::losing(&self.state, hub));
             }
         }
         if overtaken.is_empty() { Ok(()) } else { self.host.write(&self.state, overtaken).await }
     }
 
-    /// Lists the values that the hub guards (`gaps.rs`) as conflicts, before it replaces them.
+    /// Lists the values that the hub guards for a [gap](crate::receipt::Gap) as conflicts, before it replaces them.
     async fn push(&mut self, at: usize, locals: Vec<Local>, echoes: &Echoes) -> Result<(), Fault> {
         let mut guarded = self.try_push(at, locals, Vec::new(), echoes).await?;
         while !guarded.is_empty() {
@@ -173,7 +176,7 @@ impl<H: Host> Mirror<H> {
             let entries = self.read_hub(keys).await?;
             let listed = entries.iter().map(Ticket::id_of).collect();
             let locals = guarded.drain(..entries.len()).collect();
-            let losing = entries.into_iter().map(|hub| self.losing(hub)).collect();
+            let losing = entries.into_iter().map(|hub| History::losing(&self.state, hub)).collect();
             self.host.write(&self.state, losing).await?;
             if !self.try_push(at, locals, listed, echoes).await?.is_empty() {
                 return Err(Fault::Outdated);
@@ -232,6 +235,15 @@ impl<H: Host> Mirror<H> {
             }
         }
         Ok(guarded)
+    }
+
+    async fn send(&mut self, entries: Vec<Entry>, listed: Vec<u64>) -> Result<Vec<Outcome>, Fault> {
+        let (count, now) = (entries.len(), self.moment());
+        let reported = self.reported.as_ref().and_then(|reported| reported.at);
+        let ticket = History::begin_push(&mut self.state, reported, listed, &now);
+        self.save().await?;
+        let response = self.host.call(Request::Write(Push { entries, ticket })).await?;
+        History::end_push(&mut self.state, response, count, &now)
     }
 
     /// The keys that wait for a verdict. They may be deletes, whose tombstones must stay.

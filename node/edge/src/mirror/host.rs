@@ -7,10 +7,8 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::assignment::Grants;
-use super::fork::{Journal, Journals};
+use super::history::{Journal, Journals, Pushes, Takeover};
 use super::prefixes::FormerPrefix;
-use super::pushes::Pushes;
-use super::spare::Takeover;
 use crate::digest::Fingerprints;
 use crate::message::{Contact, Entry, Profile, Range, Report, Request, Response};
 use crate::receipt::Run;
@@ -161,9 +159,7 @@ impl State {
     pub(super) fn note_loss_at_hub(&mut self) {
         self.mark_all_pending();
         self.delivered_up_to = Timestamp::MIN;
-        for fork in &mut self.pushes.forks {
-            fork.delivered_up_to = None;
-        }
+        self.pushes.note_loss_at_hub();
     }
 }
 

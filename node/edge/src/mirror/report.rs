@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kvs_types::UnixMillis;
+use kvs_types::{Timestamp, UnixMillis};
 
 use super::{Fault, Host, Mirror, unexpected};
 use crate::invitation::Grant;
@@ -118,7 +118,8 @@ impl<H: Host> Mirror<H> {
     }
 
     async fn learn_from(&mut self, hub: &Welcome) -> Result<(), Fault> {
-        self.learn_filled(hub).await?;
+        let now = if hub.assignment.is_some() { Some(self.host.separate().await?) } else { None };
+        self.state.learn_filled(hub, now.map(Timestamp::at));
         if hub.is_restored || hub.is_replaced {
             self.state.note_loss_at_hub();
         }
@@ -133,12 +134,21 @@ impl<H: Host> Mirror<H> {
         if hub.lacks_confirmation {
             self.confirm_again();
         }
-        self.check_receipt(hub);
+        let now = self.moment();
+        if self.history.note_report(&mut self.state, hub, &now) {
+            self.compare_pushed();
+        }
         if let Some(assignment) = hub.assignment.clone() {
             self.receive(assignment);
         }
         self.state.contact = Some(hub.contact);
         Ok(())
+    }
+
+    fn compare_pushed(&mut self) {
+        let phases = self.state.status.prefixes.iter().zip(&mut self.phases);
+        phases.filter(|(at, _)| at.direction == Direction::Push).for_each(|(_, at)| at.restart());
+        self.is_catching_up = true;
     }
 
     fn profile(&self) -> Profile {

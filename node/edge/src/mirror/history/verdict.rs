@@ -2,10 +2,10 @@
 //!
 //! | the edge has | what happens |
 //! | --- | --- |
-//! | nothing, and the hub went back (`pushes.rs`) | the key is deleted at the hub again |
+//! | nothing, and the hub went back (`history.rs`) | the key is deleted at the hub again |
 //! | nothing, or a tombstone or copy from before it pushed the prefix | the hub's value returns, since the edge may be an empty replacement |
 //! | a version that a client wrote without seeing the hub's value (`spare.rs`) | the hub's value returns |
-//! | a version that an unknown push has replaced (`pushes.rs`) | the hub's value returns; beside a clone, both keep theirs |
+//! | a version that an unknown push has replaced (`history.rs`) | the hub's value returns; beside a clone, both keep theirs |
 //! | a delivered version that was replaced by another owner, or while the edge was down | the hub's value returns |
 //! | a version from a backup | the later one wins, by the clocks of both stores |
 //! | any other value or tombstone | it is pushed |
@@ -21,14 +21,14 @@ use thiserror::Error;
 /// What is known of a key whose content differs between the stores. `facts.rs` finds it out.
 #[derive(Clone, Copy, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent facts")]
-pub(super) struct Facts {
+pub(crate) struct Facts {
     pub(super) local: Provenance,
     /// The hub has gone back, and has a key again that the edge has had and deleted.
     pub(super) is_revived: bool,
     /// A client has deleted the key, even if that was before the edge joined. No clock can prove that the hub's write is later.
     pub(super) is_deleted: bool,
     /// A client wrote the local version while the edge wrongly showed the key as absent.
-    pub(super) is_blind: bool,
+    pub(crate) is_blind: bool,
     /// A push that this store does not remember has replaced the local version.
     pub(super) is_replaced_by_fork: bool,
     /// The hub's version is later for any other reason in the table.
@@ -52,7 +52,7 @@ pub(super) enum Provenance {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(crate) enum Verdict {
     Push { is_conflict: bool },
     Return { is_conflict: bool },
     Wait(Obstacle),
@@ -60,7 +60,7 @@ pub(super) enum Verdict {
 
 /// Why a key has no verdict yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-pub(super) enum Obstacle {
+pub(crate) enum Obstacle {
     #[error(
         "the hub may have a later version, so it waits until all nodes of this edge are in sync"
     )]
@@ -72,7 +72,7 @@ pub(super) enum Obstacle {
     Contested,
 }
 
-pub(super) fn judge(facts: Facts) -> Verdict {
+pub(crate) fn judge(facts: Facts) -> Verdict {
     let push = Verdict::Push { is_conflict: facts.is_hub_unseen };
     let give_way = Verdict::Return {
         is_conflict: facts.local == Provenance::Pending

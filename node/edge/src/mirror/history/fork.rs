@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use kvs_types::{NodeId, Timestamp, UnixMillis};
 use serde::{Deserialize, Serialize};
 
-use super::Local;
 use super::spare::FirstContact;
 use crate::message::Entry;
+use crate::mirror::Local;
 use crate::receipt::{MAX_RUNS, PushId, Receipt, Run, RunId, append};
 
 /// The hub has pushes that this store lacks. It lasts until the pushed prefixes are compared.
@@ -48,10 +48,6 @@ pub(super) struct Runs {
 }
 
 impl Fork {
-    fn concerns(&self, local: &Local) -> bool {
-        local.timestamp <= self.at
-    }
-
     /// A version that may never have been pushed stays, unless its key has changed at the hub. The key is pushed `since`.
     pub(super) fn has_replaced(
         &self,
@@ -62,7 +58,8 @@ impl Fork {
     ) -> bool {
         let delivered = self.delivered_up_to.filter(|up_to| *up_to >= since);
         let was_at_hub = delivered.is_some_and(|up_to| is_returned || local.timestamp <= up_to);
-        (is_returned || self.concerns(local)) && (was_at_hub || hub.written > Some(self.agreed))
+        (is_returned || local.timestamp <= self.at)
+            && (was_at_hub || hub.written > Some(self.agreed))
     }
 
     /// Joins it with a fork of the same origin, so that a busy second writer does not make the list grow.

@@ -10,13 +10,14 @@ use std::ops::Range;
 use kvs_types::{Timestamp, UnixMillis};
 use serde::{Deserialize, Serialize};
 
-use super::{Fault, Host, Local, Mirror, State};
+use super::Journals;
 use crate::is_within;
 use crate::message::Welcome;
+use crate::mirror::{Local, State};
 use crate::status::{CopyState, Direction};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Takeover {
+pub(crate) struct Takeover {
     /// The pushed prefixes in which the hub has keys.
     filled: Vec<String>,
     /// Since when only the invitation says so.
@@ -50,8 +51,19 @@ impl Takeover {
         self.assumed_since = self.assumed_since.map(|since| since.min(start.next()));
     }
 
-    pub(super) fn end(&mut self, prefix: &str) {
+    pub(crate) fn end(&mut self, prefix: &str) {
         self.mistaken.retain(|(mistaken, _)| !is_within(mistaken, prefix));
+    }
+
+    /// Whether a client has written this version while the edge wrongly showed its prefix as empty.
+    ///
+    /// In a partition, several nodes can make a first contact. The earliest one counts, since the later ones find the edge's
+    /// own pushes at the hub.
+    pub(super) fn is_blind(&self, local: &Local, since: Timestamp, journals: &Journals) -> bool {
+        let contacts = journals.values().filter_map(|journal| journal.first_contact.as_ref());
+        let earliest = contacts.filter(|it| it.edge_time >= since).min_by_key(|it| it.hub_time);
+        was_written_during(&self.mistaken, local)
+            && earliest.is_none_or(|earliest| was_written_during(&earliest.mistaken, local))
     }
 }
 
@@ -60,7 +72,7 @@ impl State {
         self.takeover.has_left = true;
     }
 
-    pub(super) fn expect_keys_in(&mut self, filled: &[String], now: UnixMillis) {
+    pub(crate) fn expect_keys_in(&mut self, filled: &[String], now: UnixMillis) {
         self.takeover.assumed_since.get_or_insert(Timestamp::at(now));
         self.note_filled(filled, Timestamp::at(now), false);
     }
@@ -93,36 +105,17 @@ impl State {
     pub fn awaited(&self) -> impl Iterator<Item = &String> {
         self.takeover.filled.iter().filter(|prefix| self.is_taking_over(prefix))
     }
-}
 
-impl<H: Host> Mirror<H> {
-    pub(super) async fn learn_filled(&mut self, hub: &Welcome) -> Result<(), Fault> {
-        if let Some(assignment) = &hub.assignment {
-            let now = Timestamp::at(self.host.separate().await?);
-            self.state.note_filled(&assignment.filled, now, hub.replaces.is_some());
-            if self.state.takeover.assumed_since.is_some() {
-                let mistaken = self.state.takeover.mistaken.clone();
-                self.state.journal.first_contact =
+    /// Takes the answer to a report. If it has an assignment, `now` separates the writes before it from later ones.
+    pub(crate) fn learn_filled(&mut self, hub: &Welcome, now: Option<Timestamp>) {
+        if let Some((assignment, now)) = hub.assignment.as_ref().zip(now) {
+            self.note_filled(&assignment.filled, now, hub.replaces.is_some());
+            if self.takeover.assumed_since.is_some() {
+                let mistaken = self.takeover.mistaken.clone();
+                self.journal.first_contact =
                     Some(FirstContact { hub_time: hub.time, edge_time: now, mistaken });
             }
         }
-        self.state.takeover.assumed_since = None;
-        Ok(())
-    }
-
-    /// Whether a client has written this version while the edge wrongly showed its prefix as empty.
-    ///
-    /// In a partition, several nodes can make a first contact. The earliest one counts, since the later ones find the edge's
-    /// own pushes at the hub.
-    pub(super) fn is_blind(&self, at: usize, local: &Local) -> bool {
-        if !was_written_during(&self.state.takeover.mistaken, local) {
-            return false;
-        }
-        let since = self.since(at, &local.entry.key);
-        let contacts = self.journals().into_values().filter_map(|journal| journal.first_contact);
-        contacts
-            .filter(|contact| contact.edge_time >= since)
-            .min_by_key(|contact| contact.hub_time)
-            .is_none_or(|earliest| was_written_during(&earliest.mistaken, local))
+        self.takeover.assumed_since = None;
     }
 }
