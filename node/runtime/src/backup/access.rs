@@ -18,15 +18,6 @@ use crate::cluster::STANDALONE_CLUSTER_FILE;
 use crate::database::edges::terms::{EnrolmentTerms, Terms};
 use crate::database::edges::{EdgeRecord, Edges};
 
-/// How a cluster file relates to the store of a backup.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Relation {
-    Own,
-    Foreign,
-    /// The store was never used with any file, so it has no credentials either.
-    Unbound,
-}
-
 /// What a person must know about a restored data directory.
 #[doc(hidden)]
 #[derive(Debug)]
@@ -35,6 +26,8 @@ pub struct Findings {
     pub edges: Vec<String>,
     /// The name that the store has as an edge.
     pub own_edge: Option<String>,
+    /// A restore deletes them unless the cluster file is that of the backup.
+    pub has_signing_keys: bool,
     /// The cluster file is that of the backup, but from before or after a rotation of its secret.
     pub has_other_secret: bool,
     /// The directory has the file of a standalone node, which belongs to another store.
@@ -62,6 +55,7 @@ impl Findings {
         Ok(Self {
             edges: users.map(|user| user.name.to_string()).collect(),
             own_edge: edges.own().map(|own| own.state.status.name),
+            has_signing_keys: !signing_keys(&store)?.is_empty(),
             has_other_secret,
             has_unused_file: standalone.exists()
                 && !ClusterFile::load(&standalone).is_ok_and(is_same),
@@ -69,24 +63,21 @@ impl Findings {
     }
 }
 
-/// The store of a standalone node does not name its cluster, but has the first signing key of its file.
-pub(super) fn relation(store: &dyn Read, file: &ClusterFile) -> Result<Relation, StoreError> {
-    let is_own = if let Some(cluster) = local::backup::inspect(store)?.identity.cluster {
-        cluster == file.cluster()
-    } else {
-        // Revoked keys count too.
-        let id_of = |(key, _)| match AccountPath::parse(&key)? {
-            AccountPath::SigningKey(id) => Some(id),
-            _ => None,
-        };
-        let ids: Vec<_> =
-            auth::stored(store, UnixMillis(0))?.into_iter().filter_map(id_of).collect();
-        if ids.is_empty() {
-            return Ok(Relation::Unbound);
-        }
-        ids.iter().any(|id| id.as_str() == file.signing_key().id())
+/// Whether a cluster file belongs to a store. That of a standalone node does not name its cluster, but has the first signing
+/// key of its file, even after that was revoked.
+pub(super) fn is_own(store: &dyn Read, file: &ClusterFile) -> Result<bool, StoreError> {
+    Ok(match local::backup::inspect(store)?.identity.cluster {
+        Some(cluster) => cluster == file.cluster(),
+        None => signing_keys(store)?.iter().any(|id| id == file.signing_key().id()),
+    })
+}
+
+fn signing_keys(store: &dyn Read) -> Result<Vec<String>, StoreError> {
+    let id_of = |(key, _)| match AccountPath::parse(&key)? {
+        AccountPath::SigningKey(id) => Some(id.as_str().to_owned()),
+        _ => None,
     };
-    Ok(if is_own { Relation::Own } else { Relation::Foreign })
+    Ok(auth::stored(store, UnixMillis(0))?.into_iter().filter_map(id_of).collect())
 }
 
 /// Notes the cluster of a store's own file, so that a standalone node keeps its tokens as a member does.

@@ -21,7 +21,7 @@ use tempfile::TempDir;
 use thiserror::Error;
 use uuid::Uuid;
 
-use super::access::{self, Relation};
+use super::access;
 use super::archive::{self, Progress};
 use super::catalog::{self, CatalogError};
 use super::create::remove;
@@ -93,11 +93,9 @@ pub enum RestoreError {
     Locked(#[from] LockError),
     #[error(transparent)]
     Backup(#[from] CatalogError),
-    /// `found` is nil for the backup of a standalone node, which does not name its cluster.
     #[error(
-        "the backup is of {}, and the cluster file of cluster {wanted}: give the file of its cluster, or none \
-         to make a new cluster of it; a {CLUSTER_FILE} in the data directory counts as given",
-        origin(.found)
+        "the backup is of cluster {found}, and the cluster file of cluster {wanted}: give the file of its cluster, or none \
+         to make a new cluster of it; a {CLUSTER_FILE} in the data directory counts as given"
     )]
     Foreign { found: Uuid, wanted: Uuid },
     /// The data directory has another cluster file than the given one.
@@ -125,14 +123,6 @@ pub enum RestoreError {
     Open(#[from] OpenError),
     #[error(transparent)]
     Store(#[from] StoreError),
-}
-
-fn origin(cluster: &Uuid) -> String {
-    if cluster.is_nil() {
-        format!("a standalone node with another {STANDALONE_CLUSTER_FILE}")
-    } else {
-        format!("cluster {cluster}")
-    }
 }
 
 /// Creates the data directory of a new node from a backup. The node has a new id, and is the first member of its
@@ -328,25 +318,14 @@ impl<'a> Staging<'a> {
         }
     }
 
-    /// The cluster file to keep, if any. That of a standalone node may be left from any earlier store, so it counts only if
-    /// it belongs to the backup.
-    fn kept_file(
-        &self,
-        store: &RocksStore,
-        given: Option<ClusterFile>,
-    ) -> Result<Option<ClusterFile>, RestoreError> {
-        if let Some(file) = given {
-            if access::relation(store, &file)? == Relation::Foreign {
-                let found = local::backup::inspect(store)?.identity.cluster.unwrap_or_default();
-                return Err(RestoreError::Foreign { found, wanted: file.cluster() });
-            }
-            return Ok(Some(file));
-        }
+    /// The file of a standalone node in the data directory. It may be left from any earlier store, so it counts only if it
+    /// belongs to the backup.
+    fn standalone_file(&self, store: &RocksStore) -> Result<Option<ClusterFile>, RestoreError> {
         let path = self.dir.join(STANDALONE_CLUSTER_FILE);
         let Some(file) = path.exists().then(|| ClusterFile::load(&path)).transpose()? else {
             return Ok(None);
         };
-        Ok((access::relation(store, &file)? == Relation::Own).then_some(file))
+        Ok(access::is_own(store, &file)?.then_some(file))
     }
 
     /// Compares the store with the manifest, and turns it into that of a new node.
@@ -368,18 +347,20 @@ impl<'a> Staging<'a> {
                 records: manifest.records,
             });
         }
-        let kept = self.kept_file(&store, given)?;
+        let kept = if given.is_some() { given } else { self.standalone_file(&store)? };
         let new_cluster = kept.is_none();
         let file = kept
             .unwrap_or_else(|| ClusterFile::new(rand::random(), rand::random(), rand::random()));
         let cluster = file.cluster();
         // The log belongs to the node that made the backup.
         audit_log::retire(&store, &self.path, Some(node))?;
-        if !new_cluster {
+        // A standalone node's backup can start a cluster with any file, such as one that the operator has made.
+        let keeps_access = !new_cluster && access::is_own(&store, &file)?;
+        if keeps_access {
             access::keep_credentials(&store, cluster)?;
         }
         local::backup::convert_to_new_node(&store, cluster, new_cluster, options.now)?;
-        if new_cluster {
+        if !keeps_access {
             access::lock_out_edges(&store, &self.path, options.now)?;
         }
         local::backup::set_must_revoke_tokens(&store, options.revoke_tokens)?;

@@ -134,11 +134,13 @@ impl Restore {
         let progress = Progress::default();
         let restore = || backup::restore(&order, &progress);
         let restored = terminal::show_progress(|| progress.get(), restore)?;
+        let findings = Findings::of(&self.data_dir, order.now)?;
+        let is_standalone = restored.manifest.cluster.is_none();
         let report = Report {
             data_dir: &self.data_dir,
-            is_new_cluster: restored.new_cluster,
+            is_new_cluster: restored.new_cluster || is_standalone && !findings.has_signing_keys,
             revokes_tokens: self.revoke_tokens,
-            findings: Findings::of(&self.data_dir, order.now)?,
+            findings,
         };
         if self.json {
             return print_json(&restored, &report.lines());

@@ -21,6 +21,7 @@ const OTHER_SECRET: &str = "the cluster file lacks the secret that the cluster h
 
 pub(super) struct Report<'a> {
     pub(super) data_dir: &'a Path,
+    /// Whether the store has another cluster file than before.
     pub(super) is_new_cluster: bool,
     pub(super) revokes_tokens: bool,
     pub(super) findings: Findings,
@@ -42,7 +43,7 @@ impl Report<'_> {
                 "the node revokes all tokens at its first start with `auth_enabled`, and writes a new one to {dir}/root-token"
             )
         } else if self.is_new_cluster {
-            "without the cluster file of the backup, all earlier tokens are invalid: create the first one with `kvs \
+            "without the cluster file or accounts.kvs that belongs to the backup, all earlier tokens are invalid: create the first one with `kvs \
              token create --root --local CONFIG` once the node is ready"
                 .to_owned()
         } else {
@@ -109,7 +110,13 @@ mod tests {
 
     fn findings() -> Findings {
         let edges = Vec::new();
-        Findings { edges, own_edge: None, has_other_secret: false, has_unused_file: false }
+        Findings {
+            edges,
+            own_edge: None,
+            has_signing_keys: true,
+            has_other_secret: false,
+            has_unused_file: false,
+        }
     }
 
     fn text(data_dir: &Path, is_new_cluster: bool, findings: Findings) -> String {

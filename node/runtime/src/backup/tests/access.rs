@@ -33,8 +33,11 @@ async fn the_file_of_a_standalone_node_counts_only_if_it_belongs_to_the_backup()
         assert_eq!((has_unused_file, has_other_secret), (is_foreign, false));
     }
 
-    let refused = home.restore_as(&name, "given", Some(other)).unwrap_err().to_string();
-    assert!(refused.contains("a standalone node with another accounts.kvs"), "{refused}");
+    assert_eq!(
+        home.restore_as(&name, "moved", Some(other.clone())).unwrap().cluster,
+        other.cluster()
+    );
+    assert!(findings("own").has_signing_keys && !findings("moved").has_signing_keys);
     let mut rotated = own;
     rotated.add_secret([4; 32]).unwrap();
     rotated.promote(1).unwrap();
