@@ -109,7 +109,8 @@ mod tests {
     /// this object waits, and the time until all are done.
     async fn times<K: Reconciled>(unreachable: usize) -> (Duration, Duration) {
         let (turns, began) = (Turns::default(), Instant::now());
-        let (turns, maps) = (&turns, Vec::from_iter((0..unreachable).map(object::<KvsConfigMap>)));
+        let (turns, maps) =
+            (&turns, (0..unreachable).map(object::<KvsConfigMap>).collect::<Vec<_>>());
         let stuck = maps.iter().flat_map(|map| std::iter::repeat_n(map, 200)).map(|map| async {
             let _turn = turns.of_object(map).await;
             sleep(TIMEOUT).await;

@@ -107,10 +107,10 @@ mod tests {
         for entry in entries.split_whitespace() {
             match (entry.split_once('='), entry.split_once(':')) {
                 (Some((name, text)), _) => {
-                    values.push((name, Value::bytes("text/plain", text.to_owned())))
+                    values.push((name, Value::bytes("text/plain", text.to_owned())));
                 }
                 (_, Some((name, json))) => {
-                    values.push((name, Value::bytes("application/json", json.to_owned())))
+                    values.push((name, Value::bytes("application/json", json.to_owned())));
                 }
                 _ => unknown.push(entry),
             }

@@ -93,8 +93,8 @@ impl<'a, 'd> Earlier<'a, 'd> {
     pub(super) fn explain(&self, refusal: ReadyCondition) -> ReadyCondition {
         let start = format!("{}/", self.map.spec.prefix);
         let changed = self.delivery.iter().flat_map(|it| &it.drifted_keys);
-        let changed =
-            Vec::from_iter(changed.filter_map(|it| Some(it.strip_prefix(&start)?.to_owned())));
+        let changed: Vec<_> =
+            changed.filter_map(|it| Some(it.strip_prefix(&start)?.to_owned())).collect();
         if refusal.reason != "KeysTaken" || changed.is_empty() {
             return refusal;
         }

@@ -66,7 +66,7 @@ impl Applier {
             version,
             delivery.current,
             delivery.drifted,
-            Vec::from_iter(delivery.holds().map(|hold| &hold.id))
+            delivery.holds().map(|hold| &hold.id).collect::<Vec<_>>()
         ]));
         let known = self
             .outcomes()
@@ -134,7 +134,8 @@ impl Applier {
         source: &Source,
         request: Request,
     ) -> Result<(Report, Client), SyncError> {
-        let (access, client) = source.recent_node.find(ctx, map, source.token.as_deref()).await?;
+        let (access, client) =
+            Box::pin(source.recent_node.find(ctx, map, source.token.as_deref())).await?;
         let turn = ctx.turns.take(worker::COMMAND, worker::CONCURRENCY).await;
         let files = config_map::files(map, &config_map::data_of(map.spec.kind, object))?;
         let client = client.with_session_of(&source.client()).with_optional_session();

@@ -20,7 +20,7 @@ pub(super) async fn send(http: &reqwest::Client, uploads: &Uploads) -> Vec<u16> 
         let text = Alphanumeric.sample_string(&mut rand::rng(), VALUE_BYTES);
         json!({ "op": "put", "key": format!("uploaded/{number}"), "value": text })
     };
-    let body = Bytes::from(json!({ "items": Vec::from_iter((0..PUTS).map(put)) }).to_string());
+    let body = Bytes::from(json!({ "items": (0..PUTS).map(put).collect::<Vec<_>>() }).to_string());
     let send = |_| {
         let request = http.post(format!("{}/kv/_batch", uploads.url)).bearer_auth(&uploads.token);
         let request = request.header("content-type", "application/json").timeout(TIMEOUT);

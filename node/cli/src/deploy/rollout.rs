@@ -108,7 +108,8 @@ impl<'a> Rollout<'a> {
                     instances: instances.as_ref().map(InstanceCheck::needs).unwrap_or_default(),
                     ..plan.request(new_id('d'), DeploymentKind::Apply)
                 };
-                let deployment = self.write(plan, request, written, instances.as_ref()).await?;
+                let deployment =
+                    Box::pin(self.write(plan, request, written, instances.as_ref())).await?;
                 instances.iter_mut().for_each(InstanceCheck::note_written);
                 deployment
             }

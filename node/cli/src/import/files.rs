@@ -335,8 +335,10 @@ impl Folder {
     /// A file that is one value, as it was written.
     fn store(&self, name: &str, bytes: &[u8]) -> Result<Writes, Diagnostic> {
         let content = Content::of_file_within(name, bytes, None).map_err(|mut invalid| {
-            invalid.cause +=
-                &format!(" (a file that is meant like this belongs in {VERBATIM_LIST})");
+            invalid.cause = format!(
+                "{} (a file that is meant like this belongs in {VERBATIM_LIST})",
+                invalid.cause
+            );
             invalid
         })?;
         let remark = match &content {

@@ -38,7 +38,7 @@ impl SecretMetadata {
     fn with_names(&self) -> Self {
         let mut all = self.clone();
         if all != Self::default() {
-            let names = [&self.labels, &self.annotations].map(|of| Vec::from_iter(of.keys()));
+            let names = [&self.labels, &self.annotations].map(|of| of.keys().collect::<Vec<_>>());
             all.annotations.insert(NAMES.to_owned(), json!(names).to_string());
         }
         all

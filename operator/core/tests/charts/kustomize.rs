@@ -1,4 +1,4 @@
-//! Renames the objects of the example for GitOps, as an overlay does.
+//! Renames the objects of the example `gitops`, as an overlay does.
 
 use std::fs;
 use std::path::Path;

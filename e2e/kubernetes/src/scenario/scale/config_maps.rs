@@ -91,7 +91,8 @@ async fn create(cluster: &Cluster, number: usize) -> Result<(), Failure> {
         8 => "configMap",
         _ => "files",
     };
-    let flags = Vec::from_iter((0..100).map(|flag| format!("flag-{flag:03}: false\n"))).concat();
+    let flags =
+        (0..100).map(|flag| format!("flag-{flag:03}: false\n")).collect::<Vec<_>>().concat();
     let object = json!({
         "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": own },
         "data": { "kvs-apply.yaml": "merge: true", "flags.yaml": flags },

@@ -196,7 +196,7 @@ impl Request {
             let list = view.deployments(&prefix)?;
             let retention = local::retentions(view.read)?.period(prefix.as_str());
             let plan = Plan::new(view, &prefix, source, &Known { list: &list, current, present })?;
-            let reversals = Reversals::read(view, inquiry, &plan.intents, &list)?;
+            let reversals = Reversals::read(view, &inquiry, &plan.intents, &list)?;
             Ok((plan, reversals, list, retention))
         })
         .await?;

@@ -54,7 +54,7 @@ impl Reversals {
     /// `list` has the earlier deployments, newest first.
     pub(super) fn read(
         view: &View<'_>,
-        inquiry: Inquiry,
+        inquiry: &Inquiry,
         intents: &[Intent],
         list: &[StoredEntry],
     ) -> Result<Self, Error> {

@@ -40,7 +40,7 @@ fn sections_come_in_the_order_of_their_names() {
 fn a_map_that_dynaconf_would_replace_gets_a_notice() {
     let lines = |toml: &str| {
         let found = select(Format::Toml, toml, &["a".into(), "b".into()], &[], 1 << 20).unwrap();
-        Vec::from_iter(found.notices.iter().map(|notice| notice.place.line))
+        found.notices.iter().map(|notice| notice.place.line).collect::<Vec<_>>()
     };
     let partial = "[a]\ndb = {host = 1, port = 1}\n[b]\ndb = {host = 2}\n";
     assert_eq!(lines(partial), [4]);
