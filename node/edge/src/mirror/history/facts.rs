@@ -82,8 +82,11 @@ impl Case<'_> {
         let is_alone = self.at.journals.len() == 1;
         let is_replaced = hub.is_foreign || is_alone && self.was_replaced_in_downtime(hub);
         let was_equal = matches!(self.provenance, Provenance::Returned | Provenance::Delivered);
+        // A hub that went back may have lost the value that it had returned, and have an older one in its place.
+        let may_be_lost =
+            self.provenance == Provenance::Returned && hub.written < pushes.hub_went_back;
         Facts {
-            local: self.provenance,
+            local: if may_be_lost { Provenance::Pending } else { self.provenance },
             is_revived: self.is_revived(hub),
             is_deleted: local.entry.content.is_none()
                 && local.version.is_some()

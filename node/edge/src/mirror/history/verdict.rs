@@ -44,7 +44,7 @@ pub(crate) struct Facts {
 pub(super) enum Provenance {
     /// No client has written the key while the edge owned it.
     Unknown,
-    /// It came from the hub.
+    /// It came from the hub, which has not gone back since.
     Returned,
     /// A client wrote it, and the hub has had it.
     Delivered,
