@@ -55,6 +55,15 @@ impl Reported {
 
 impl<H: Host> Mirror<H> {
     pub(super) async fn report_if_due(&mut self) -> Result<(), Fault> {
+        self.report_once().await?;
+        // A hub that lacks the profile cannot tell the edge about new members, so it must not wait for the next change.
+        if self.reported.as_ref().is_some_and(|last| last.profile.is_none()) {
+            self.report_once().await?;
+        }
+        Ok(())
+    }
+
+    async fn report_once(&mut self) -> Result<(), Fault> {
         let (error, uptime) = (self.problem(), self.host.uptime());
         // Without an obstacle, the edge is current in a moment, which is not worth two reports.
         let unverified = if self.obstacle().is_some() { self.unverified() } else { Vec::new() };

@@ -153,7 +153,9 @@ fn describe(edge: &ListedEdge<'_>, members: &MemberAddresses) -> Edge {
     let lacks_member = |hub: &[String]| {
         members.for_edge(terms, hub).is_some_and(|wanted| wanted.iter().any(|at| !hub.contains(at)))
     };
-    let is_outdated = profile.map_or(terms.revision > terms.invited, |profile| {
+    // Until an edge sends its changed profile, nobody knows which addresses it has.
+    let owes_profile = last.is_some_and(|last| last.report.known.is_some());
+    let is_outdated = profile.map_or(owes_profile || terms.revision > terms.invited, |profile| {
         !terms.are_followed_by(profile) || lacks_member(&profile.hub)
     });
     // No other release omits it.
