@@ -23,7 +23,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Create, verify and restore backups of a node.
 ///
 /// A node also creates backups by itself, in its `backup_target` and by its `backup_schedule`. A backup has all data of
-/// the node, with history, but neither the cluster file nor the keys that sign tokens. With `backup_recipients`, it is
+/// the node, with history, but not the cluster file, without which its tokens are invalid. With `backup_recipients`, it is
 /// encrypted.
 #[derive(Debug, Args)]
 #[command(after_help = "\

@@ -99,7 +99,10 @@ impl Report<'_> {
     fn unused_file(&self) -> Option<String> {
         let path = self.data_dir.join(STANDALONE_CLUSTER_FILE);
         self.findings.has_unused_file.then(|| {
-            format!("{} belongs to another store than the backup, and is not used", path.display())
+            format!(
+                "{} is not used, since it does not belong to the restored cluster",
+                path.display()
+            )
         })
     }
 }
