@@ -290,9 +290,12 @@ async fn a_new_node_beside_a_damaged_one_copies_from_another_site() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_table_that_cannot_be_read_counts_as_damaged_until_it_can() {
-    let home = Home::new("");
-    let node = home.start_ready().await;
-    put_keys(&node.client()).await;
+    // The values exceed the cache, which the node fills by itself as it checks its rows.
+    let home = Home::new("block_cache: 8MiB\n");
+    let (node, mut random) = (home.start_ready().await, Seed::choose().part(0));
+    for number in 0..12 {
+        node.put(&key(number), &format!("{:?}", noise(&mut random, 900_000))).await;
+    }
     node.stop().await;
     home.start_ready().await.stop().await;
     let disk = Disk::of(&home);
@@ -302,4 +305,5 @@ async fn a_table_that_cannot_be_read_counts_as_damaged_until_it_can() {
     node.wait_for_problem("store-damaged").await;
     disk.heal();
     node.wait_for_no_problems().await;
+    node.client().tree("k", &TreeOptions::default()).await.unwrap();
 }
