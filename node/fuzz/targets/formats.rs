@@ -5,7 +5,8 @@
 
 use libfuzzer_sys::fuzz_target;
 
-use self::import::formats::{Content, Format, Found, Options, Syntax, read, sops};
+use self::formats::diagnostic;
+use self::import::formats::{Content, Format, Item, Options, Syntax, read, sops};
 use self::import::keys::Keys;
 use self::import::layers;
 use self::node::text::{self, TextReader};
@@ -20,6 +21,11 @@ mod node {
     pub(crate) mod text;
 }
 
+#[path = "../../formats/src"]
+mod formats {
+    pub(crate) mod diagnostic;
+}
+
 #[path = "../../formats/src/import"]
 mod import {
     #[expect(dead_code, unused_imports, reason = "the target needs no more of it")]
@@ -29,6 +35,8 @@ mod import {
     #[expect(dead_code, reason = "the target needs no more of it")]
     pub(crate) mod layers;
     mod records;
+
+    use kvs_formats::import::KeyWrite;
 }
 
 fuzz_target!(|data: &[u8]| {
@@ -40,7 +48,7 @@ fuzz_target!(|data: &[u8]| {
     let mut count = 0;
     for found in read(format, text, &options).take(most + 1) {
         count += 1;
-        let Ok(Found::Entry(entry)) = found else { continue };
+        let Ok(Item::Entry(entry)) = found else { continue };
         if let Content::Json(json) = &entry.content {
             assert!(kvs_core::json::check(json.get().as_bytes(), usize::MAX).is_ok());
             if let Some(syntax) = Syntax::of_format(format).filter(|_| !options.split) {

@@ -5,6 +5,7 @@
 use libfuzzer_sys::fuzz_target;
 use serde_json::{Map, Value};
 
+use self::formats::diagnostic;
 use self::node::text;
 
 // The parsers find `text` under the name of its crate.
@@ -15,6 +16,11 @@ extern crate self as kvs_system;
 mod node {
     #[expect(dead_code, reason = "the target needs no more of it")]
     pub(crate) mod text;
+}
+
+#[path = "../../formats/src"]
+mod formats {
+    pub(crate) mod diagnostic;
 }
 
 #[path = "../../formats/src/import"]

@@ -58,7 +58,7 @@ pub fn plain_value(name: &str, text: &str) -> Option<String> {
         Some("env") => in_lines(variables(text)),
         Some("ini") => in_lines(ini_entries(text)),
         Some("yaml" | "yml") => {
-            let json = Syntax::yaml_documents(text, text.len()).ok()?;
+            let json = Syntax::convert_documents(text, text.len()).ok()?;
             in_documents(serde_json::from_str(json.get()).ok()?)
         }
         _ => in_documents(vec![serde_json::from_str(text).ok()?]),
