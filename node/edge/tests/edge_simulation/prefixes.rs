@@ -45,7 +45,7 @@ fn an_idle_edge_sends_its_profile_at_once_if_the_hub_lacks_it() {
     simulation.world().lacks_profile = true;
     (0..=EDGE).for_each(|edge| simulation.world().edges[edge].is_offline = edge != EDGE);
     simulation.start(EDGE, 0);
-    simulation.advance(1_000);
+    (0..50).for_each(|_| simulation.advance(20));
     assert!(!simulation.world().lacks_profile);
 }
 
