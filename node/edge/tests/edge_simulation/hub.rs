@@ -80,8 +80,7 @@ impl World {
             grant.push.iter().filter(|prefix| !node.values(prefix).is_empty()).cloned().collect();
         let assignment =
             Assignment { stamp: stamp(&grant), visibility: 1, grant, filled, route: None };
-        self.lacks_profile &= report.profile.is_none();
-        (welcome.received, welcome.lacks_profile) = (Some(time), self.lacks_profile);
+        welcome.received = Some(time);
         welcome.receipt =
             Some(node.load::<Receipt>(&receipt_key)).filter(|last| last.number() != number);
         welcome.assignment = Some(assignment).filter(|assignment| assignment.stamp != known);

@@ -38,17 +38,6 @@ fn invite(simulation: &mut Simulation, pulled: &'static [&'static str]) {
     simulation.start(EDGE, 0);
 }
 
-#[test]
-fn an_idle_edge_sends_its_profile_at_once_if_the_hub_lacks_it() {
-    let mut simulation = start(1);
-    simulation.settle();
-    simulation.world().lacks_profile = true;
-    (0..=EDGE).for_each(|edge| simulation.world().edges[edge].is_offline = edge != EDGE);
-    simulation.start(EDGE, 0);
-    (0..50).for_each(|_| simulation.advance(20));
-    assert!(!simulation.world().lacks_profile);
-}
-
 pub(crate) fn trial(seed: u64) {
     let (mut simulation, mut own) = (start(seed), OwnKeys::new());
     for _ in 0..3 {

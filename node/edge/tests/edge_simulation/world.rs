@@ -38,8 +38,6 @@ pub(crate) struct World {
     /// Whether the hub has a further node, which the others do not reach.
     pub(crate) lacks_hub_node: bool,
     pub(crate) is_edge_full: bool,
-    /// Whether the hub waits for a report with a profile.
-    pub(crate) lacks_profile: bool,
     /// How often an edge has asked for values.
     pub(crate) reads: usize,
     /// What the next list of changes that has a key reports as the latest timestamp. A real node reads that first.
@@ -192,7 +190,6 @@ impl Simulation {
             is_busy: false,
             lacks_hub_node: false,
             is_edge_full: false,
-            lacks_profile: false,
             reads: 0,
             outdated_timestamp: None,
             late: Vec::new(),
