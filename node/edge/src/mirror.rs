@@ -44,7 +44,7 @@ pub use self::prefixes::FoundCopies;
 use self::report::Reported;
 pub use self::settle::PATIENCE;
 use self::settle::{Held, PARTIAL};
-use crate::message::{Changes, Follow, Request, Response};
+use crate::message::{Changes, Follow, Profile, Request, Response};
 use crate::status::{Direction, REPORT_INTERVAL, RefusedKey};
 
 const FIRST_RETRY: Duration = Duration::from_secs(1);
@@ -77,6 +77,8 @@ pub struct Mirror<H> {
     sent_up_to: [Timestamp; 2],
     /// `None` until the hub has accepted a report, and after each interruption.
     reported: Option<Reported>,
+    /// It outlasts interruptions, since the hub drops its copy if a report has only the stamp of another one.
+    profile_at_hub: Option<Profile>,
     /// A fault right after the hub has accepted a report. Unlike an interruption, it belongs into the next one.
     lasting_fault: Option<Fault>,
     /// The result of deleting the copies that are no longer pulled, once that was tried.
@@ -127,6 +129,7 @@ impl<H: Host> Mirror<H> {
             is_catching_up: true,
             sent_up_to: [Timestamp::MIN; 2],
             reported: None,
+            profile_at_hub: None,
             lasting_fault: None,
             eviction: None,
             refused: BTreeMap::new(),

@@ -31,8 +31,6 @@ pub(super) struct Reported {
     pub(super) at: Option<UnixMillis>,
     /// The same, until another report is sent. The hub may save one whose answer is lost.
     last_attempt: Option<UnixMillis>,
-    /// The profile that the hub has.
-    profile: Option<Profile>,
     is_reassigned: bool,
     pub(super) max_value: usize,
     pub(super) machine: String,
@@ -55,23 +53,13 @@ impl Reported {
 
 impl<H: Host> Mirror<H> {
     pub(super) async fn report_if_due(&mut self) -> Result<(), Fault> {
-        self.report_once().await?;
-        // A hub that lacks the profile cannot tell the edge about new members, so it must not wait for the next change.
-        if self.reported.as_ref().is_some_and(|last| last.profile.is_none()) {
-            self.report_once().await?;
-        }
-        Ok(())
-    }
-
-    async fn report_once(&mut self) -> Result<(), Fault> {
         let (error, uptime) = (self.problem(), self.host.uptime());
         // Without an obstacle, the edge is current in a moment, which is not worth two reports.
         let unverified = if self.obstacle().is_some() { self.unverified() } else { Vec::new() };
         let profile = Profile { unverified, ..self.profile() };
-        // After an interruption, the hub mostly has the profile, and asks for it otherwise.
-        let has_new_profile = self.reported.as_ref().map_or(self.state.contact.is_none(), |last| {
-            last.at.is_some() && last.profile.as_ref() != Some(&profile)
-        });
+        // A hub of release 0.2 keeps none.
+        let has_new_profile = self.reported.as_ref().is_none_or(|last| last.at.is_some())
+            && self.profile_at_hub.as_ref() != Some(&profile);
         let is_fresh = |last: &Reported| uptime < last.due && last.error == error;
         if !has_new_profile && self.reported.as_ref().is_some_and(is_fresh) {
             return Ok(());
@@ -104,12 +92,14 @@ impl<H: Host> Mirror<H> {
         let interval =
             if is_clock_wrong || hub.is_replaced { RECHECK_INTERVAL } else { REPORT_INTERVAL };
         self.state.is_starting = false;
+        // This node of the hub may lack the last report. Until it has the profile, it cannot assign the addresses of members.
+        let owes_profile = hub.lacks_profile && !has_new_profile;
+        self.profile_at_hub = (!owes_profile).then_some(profile);
         self.reported = Some(Reported {
-            due: if has_news { uptime } else { uptime + interval },
+            due: if has_news || owes_profile { uptime } else { uptime + interval },
             sent: uptime,
             at: hub.received,
             last_attempt: hub.received,
-            profile: (has_new_profile || !hub.lacks_profile).then_some(profile),
             is_reassigned: false,
             max_value: hub.max_value,
             has_backlog: report.pending_writes > 0

@@ -30,6 +30,8 @@ struct SimulatedHost {
     hub_node: Option<usize>,
     /// What the node had when its changes were last read.
     followed: Seen,
+    /// Whether the answer to the last report has asked for the profile.
+    owes_profile: bool,
 }
 
 pub(crate) async fn run(world: Rc<RefCell<World>>, edge: usize, node: usize, run: Run) {
@@ -44,6 +46,7 @@ pub(crate) async fn run(world: Rc<RefCell<World>>, edge: usize, node: usize, run
         session,
         hub_node: None,
         followed: Seen::default(),
+        owes_profile: false,
     };
     let now =
         if state.status.prefixes.is_empty() { joined } else { host.separate().await.unwrap() };
@@ -101,6 +104,7 @@ impl SimulatedHost {
         (self.session, self.hub_node) =
             (joined(self.session, world.hub.nodes[at].shown()), Some(at));
         if let Ok(Response::Report(welcome)) = &response {
+            self.owes_profile = welcome.lacks_profile;
             world.edges[self.edge]
                 .heard
                 .extend(welcome.assignment.clone().map(|new| new.grant.push));
@@ -252,6 +256,10 @@ impl Host for SimulatedHost {
         let Request::Changes(Follow { after: Some(cursor), is_holding, .. }) = &request else {
             panic!("{request:?} cannot wait")
         };
+        assert!(
+            patience.is_zero() || !self.owes_profile,
+            "no edge waits while it owes its profile"
+        );
         let (began, cursor) = (self.uptime(), serde_json::from_str(cursor).unwrap());
         while !self.has_news(cursor, *is_holding)
             && self.uptime() < began + Duration::from_secs(WAIT_SECONDS)
@@ -353,7 +361,7 @@ impl Host for SimulatedHost {
     }
 
     fn profile(&self) -> Profile {
-        Profile::default()
+        Profile { revision: self.world.borrow().edges[self.edge].revision, ..Profile::default() }
     }
 
     fn route_problem(&self) -> Option<String> {

@@ -70,9 +70,16 @@ impl World {
             lacks_profile: false,
             lacks_confirmation: false,
         };
-        let Some(Known(known, _, number)) = report.known.filter(|_| !self.is_hub_old) else {
+        let Some(Known(known, profile, number)) = report.known.filter(|_| !self.is_hub_old) else {
             return welcome;
         };
+        let kept = self.profiles.remove(&edge);
+        if report.profile.is_some() || kept == Some(profile) {
+            self.profiles.insert(edge, profile);
+        } else {
+            self.missed_profiles += 1;
+            welcome.lacks_profile = true;
+        }
         let ([report_key, receipt_key], grant) = (self.record_keys(edge), self.edges[edge].grant());
         self.hub.save(at, &report_key, &time, time.0);
         let node = &self.hub.nodes[at];

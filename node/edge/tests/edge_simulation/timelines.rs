@@ -26,6 +26,41 @@ fn pass_days(simulation: &mut Simulation, days: u64) {
     simulation.world().purge();
 }
 
+/// Fails one request of the first edge. It then resumes without a comparison.
+fn interrupt(simulation: &mut Simulation) {
+    simulation.world().edges[0].is_offline = true;
+    simulation.world().change(PRICE, true);
+    while simulation.world().edges[0].saved.0.status.error.is_none() {
+        simulation.advance(100);
+    }
+    simulation.world().edges[0].is_offline = false;
+}
+
+#[test]
+fn a_profile_that_changed_before_an_interruption_or_a_start_is_in_the_first_report() {
+    play(|simulation| {
+        interrupt(simulation);
+        simulation.world().edges[0].revision += 1;
+        simulation.settle();
+        assert_eq!(simulation.world().missed_profiles, 0, "after an interruption");
+        simulation.world().edges[0].revision += 1;
+        simulation.start(0, 0);
+        simulation.settle();
+        assert_eq!(simulation.world().missed_profiles, 0, "after a start");
+    });
+}
+
+#[test]
+fn an_edge_does_not_wait_for_changes_while_the_hub_lacks_its_profile() {
+    play(|simulation| {
+        interrupt(simulation);
+        simulation.world().profiles.remove(&0);
+        simulation.settle();
+        let world = simulation.world();
+        assert!(world.missed_profiles == 1 && world.profiles.contains_key(&0));
+    });
+}
+
 #[test]
 fn a_write_and_a_delete_arrive_after_weeks_offline() {
     play(|simulation| {

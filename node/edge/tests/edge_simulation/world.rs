@@ -38,6 +38,10 @@ pub(crate) struct World {
     /// Whether the hub has a further node, which the others do not reach.
     pub(crate) lacks_hub_node: bool,
     pub(crate) is_edge_full: bool,
+    /// The stamp of the profile that the hub has of each edge.
+    pub(crate) profiles: BTreeMap<usize, u32>,
+    /// How often the hub has had to ask for one.
+    pub(crate) missed_profiles: usize,
     /// How often an edge has asked for values.
     pub(crate) reads: usize,
     /// What the next list of changes that has a key reports as the latest timestamp. A real node reads that first.
@@ -77,6 +81,8 @@ pub(crate) struct Edge {
     pub(crate) pushed: &'static str,
     pub(crate) is_shared: bool,
     pub(crate) is_offline: bool,
+    /// That of its route, which changes outside of the mirror.
+    pub(crate) revision: u64,
     pub(crate) joined: u64,
     pub(crate) saved: (State, Seen),
     /// The time of the hub's version in the last copy of each key.
@@ -96,6 +102,7 @@ impl Edge {
             pushed,
             is_shared: false,
             is_offline: false,
+            revision: 0,
             joined: 0,
             saved: Default::default(),
             copied: BTreeMap::new(),
@@ -190,6 +197,8 @@ impl Simulation {
             is_busy: false,
             lacks_hub_node: false,
             is_edge_full: false,
+            profiles: BTreeMap::new(),
+            missed_profiles: 0,
             reads: 0,
             outdated_timestamp: None,
             late: Vec::new(),
