@@ -8,7 +8,11 @@ use std::time::Duration;
 use futures_util::TryStreamExt as _;
 use futures_util::future::join_all;
 use kvs_client::{Client, ListOptions};
+use kvs_edge::invitation::Invitation;
+use kvs_edge::message::{Follow, Known, Report, Request, Response};
+use kvs_edge::status::Edge;
 use kvs_load::proxy::{Line, Proxy};
+use reqwest::Method;
 
 use super::{AUTH, administrator, invite, start_edge, until_status};
 use crate::support::{Home, LINK_PORT, PORT, Process, Site, json, release_0_3, wait};
@@ -86,6 +90,53 @@ async fn slow_test_a_removal_names_an_edge_that_has_missed_the_new_member() {
 #[ignore = "needs the program of release 0.3 in KVS_RELEASED_0_3"]
 async fn an_edge_of_release_0_3_follows_the_members() {
     edge_follows_replaced_member(|home| home.with_program(&release_0_3()), false).await;
+}
+
+async fn listed(hub: &Home) -> Edge {
+    administrator(hub).list_route("api/edges").await.unwrap().remove(0)
+}
+
+/// The test is an edge of release 0.4 after an interruption: it omits a changed profile, and then waits for changes.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_edge_whose_profile_the_hub_lacks_is_outdated_and_is_told_of_a_new_member() {
+    let site = Site::new();
+    site.cluster_file("cluster.kvs");
+    let (old, new) = (site.member(1, 0, AUTH), site.member(2, 1, AUTH));
+    let hub = start_member(&old).await;
+    let invitation = Invitation::parse(&old.run("edge invite shop --pull catalog".split(' ')));
+    let edge = Client::new(&hub.url(), invitation.unwrap().token.as_deref()).unwrap();
+    let send = async |request: Request| {
+        edge.call_route::<Response>(Method::POST, "api/mirror", &request).await.unwrap()
+    };
+    let report = Report { known: Some(Known(1, 1, 0)), ..Report::default() };
+    let Response::Report(welcome) = send(Request::Report(report.into())).await else { panic!() };
+    assert!(welcome.lacks_profile);
+    assert!(listed(&old).await.is_outdated);
+
+    let follow = Follow { stamp: Some(welcome.assignment.unwrap().stamp), ..Follow::default() };
+    let is_reassigned = async || {
+        let answer = send(Request::Changes(follow.clone())).await;
+        matches!(answer, Response::Changes(changes) if changes.is_reassigned)
+    };
+    assert!(!is_reassigned().await);
+    let _joined = start_member(&new).await;
+    wait::until("the hub asks for a report", is_reassigned).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_edge_is_outdated_while_the_only_node_of_its_hub_has_another_address() {
+    let site = Site::new();
+    site.cluster_file("cluster.kvs");
+    let home = site.member(1, 0, AUTH);
+    let hub = start_member(&home).await;
+    let _edge = start_edge(&site.home(2, &invite(&home, "shop --pull catalog"))).await;
+    hub.stop().await;
+    let moved = home.at_address((site.ip(11), PORT).into());
+    let hub = start_member(&moved).await;
+    assert!(listed(&moved).await.is_outdated);
+    hub.stop().await;
+    let _hub = start_member(&home).await;
+    assert!(!listed(&home).await.is_outdated);
 }
 
 /// Writes new keys below a prefix until it is stopped. Returns those that were acknowledged.

@@ -59,25 +59,30 @@ impl<'a> InvitedCaller<'a> {
             Some(known.authorities.contains_key(route.authority.as_ref()?))
         });
         let of_terms = stamp(&(grant, revision, has_authority, self.visibility()));
-        self.followed_members(None).map_or(of_terms, |(hub, _)| stamp(&(of_terms, hub)))
+        if !route.hub.is_empty() {
+            return of_terms;
+        }
+        let present = self.profile(None).map(|profile| profile.hub).unwrap_or_default();
+        let watched = self.context.node.member_addresses().watched_by(&self.terms, &present);
+        watched.map_or(of_terms, |hub| stamp(&(of_terms, hub)))
     }
 
-    /// If the edge follows the members of this hub: the addresses that it is to have, and what it has reported. Any machine
-    /// of a shared invitation stands for those that are not named, or have no profile here.
+    /// If the edge follows the members of this hub: the addresses that it is to have, and what it has reported.
     pub(super) fn followed_members(
         &self,
         machine: Option<&String>,
     ) -> Option<(Vec<String>, Profile)> {
-        if !self.terms.route.hub.is_empty() {
-            return None;
-        }
-        let profile = known(self.context, |known| {
+        let (profile, members) = (self.profile(machine)?, self.context.node.member_addresses());
+        Some((members.for_edge(&self.terms, &profile.hub)?, profile))
+    }
+
+    /// Any machine of a shared invitation stands for those that are not named, or have no profile here.
+    fn profile(&self, machine: Option<&String>) -> Option<Profile> {
+        known(self.context, |known| {
             let own = known.reports.get(&self.user)?.get(&machine.cloned());
             let own = own.and_then(|last| last.report.profile.as_ref());
             own.or_else(|| known.profiles(self.user).next()).cloned()
-        })?;
-        let members = self.context.node.member_addresses();
-        Some((members.for_edge(&self.terms, &profile.hub)?, profile))
+        })
     }
 
     /// Changes with all of the caller that modes depend on.

@@ -7,6 +7,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvs_core::NodeId;
+
 use crate::database::edges::terms::Terms;
 use crate::node::Node;
 
@@ -21,6 +23,8 @@ pub struct MemberAddresses {
     /// Those of the members that can be reached and have data, sorted.
     reachable: Vec<SocketAddr>,
     has_others: bool,
+    /// The members of other sites, whose edges follow those.
+    remote: Vec<NodeId>,
 }
 
 impl MemberAddresses {
@@ -48,6 +52,35 @@ impl MemberAddresses {
             wanted.len() == present.len() && wanted.iter().all(|url| present.contains(url));
         Some(if is_same { present.to_vec() } else { wanted })
     }
+
+    /// The addresses whose change an edge must ask about. `present` is empty if they are unknown. Unless they show what the
+    /// edge is to have, it reports after each change of the members, so that the hub need not guess.
+    pub fn watched_by(&self, terms: &Terms, present: &[String]) -> Option<Vec<String>> {
+        let all = || self.reachable.iter().map(ToString::to_string).collect();
+        self.for_edge(terms, present).or_else(|| self.may_lead(terms, present).then(all))
+    }
+
+    /// Whether an edge lacks the address of a member. One that has none of them may use a proxy, or another site, so that
+    /// counts only if its last report is from before this node's start. `earlier_contact` is then the node that answered.
+    pub(super) fn are_missed_by(
+        &self,
+        terms: &Terms,
+        present: &[String],
+        earlier_contact: Option<NodeId>,
+    ) -> bool {
+        let is_left_behind = earlier_contact.is_some_and(|node| !self.remote.contains(&node))
+            && !present.is_empty()
+            && self.may_lead(terms, present);
+        self.for_edge(terms, present)
+            .map_or(is_left_behind, |wanted| wanted.iter().any(|at| !present.contains(at)))
+    }
+
+    /// Whether the `present` addresses of an edge can be those that the members once had.
+    fn may_lead(&self, terms: &Terms, present: &[String]) -> bool {
+        terms.route.hub.is_empty()
+            && !self.reachable.is_empty()
+            && present.iter().all(|url| parse(url).is_some())
+    }
 }
 
 fn parse(url: &str) -> Option<(&str, SocketAddr)> {
@@ -74,7 +107,9 @@ impl Node {
         reachable.push(own);
         reachable.sort_unstable();
         reachable.dedup();
-        MemberAddresses { reachable, has_others }
+        let remote = coverage.others_with_data.iter().copied();
+        let remote = remote.filter(|node| !coverage.site_members.contains(node)).collect();
+        MemberAddresses { reachable, has_others, remote }
     }
 }
 
@@ -97,6 +132,9 @@ pub(in crate::node) async fn announce(node: Arc<Node>) {
 mod tests {
     use super::*;
 
+    const LOCAL: u8 = 1;
+    const REMOTE: u8 = 2;
+
     /// Each digit stands for an address, and other words are names.
     fn urls(words: &str) -> Vec<String> {
         let url = |word: &str| match word.parse::<u8>() {
@@ -108,7 +146,11 @@ mod tests {
 
     fn members(words: &str, has_others: bool) -> MemberAddresses {
         let reachable = urls(words).iter().map(|url| parse(url).unwrap().1).collect();
-        MemberAddresses { reachable, has_others }
+        MemberAddresses { reachable, has_others, remote: vec![node(REMOTE)] }
+    }
+
+    fn node(number: u8) -> NodeId {
+        format!("{number:032x}").parse().unwrap()
     }
 
     #[test]
@@ -130,9 +172,39 @@ mod tests {
     }
 
     #[test]
+    fn an_edge_without_any_address_of_a_member_is_outdated_until_it_reports_again() {
+        for (present, reachable, earlier_contact, is_outdated) in [
+            ("1 2", "1 2", Some(LOCAL), false),
+            ("1", "1 2", None, true),
+            ("9", "1 2", Some(LOCAL), true),
+            ("9", "1 2", None, false),
+            ("9", "1 2", Some(REMOTE), false),
+            ("balancer", "1 2", Some(LOCAL), false),
+            ("", "1 2", Some(LOCAL), false),
+            ("9", "", Some(LOCAL), false),
+        ] {
+            let (members, contact) = (members(reachable, false), earlier_contact.map(node));
+            let found = members.are_missed_by(&Terms::default(), &urls(present), contact);
+            assert_eq!(found, is_outdated, "{present} with {reachable}, {earlier_contact:?}");
+        }
+    }
+
+    #[test]
+    fn a_new_member_concerns_each_edge_that_may_follow_the_members() {
+        for (present, is_concerned) in [("1", true), ("", true), ("9", true), ("balancer", false)] {
+            let watched =
+                |reachable| members(reachable, false).watched_by(&Terms::default(), &urls(present));
+            assert_eq!(watched("1") != watched("1 2"), is_concerned, "{present}");
+        }
+    }
+
+    #[test]
     fn addresses_that_an_administrator_has_chosen_stay() {
         let mut terms = Terms::default();
         terms.route.hub = urls("1");
-        assert_eq!(members("1 2", false).for_edge(&terms, &urls("1")), None);
+        let members = members("1 2", false);
+        assert_eq!(members.for_edge(&terms, &urls("1")), None);
+        assert_eq!(members.watched_by(&terms, &[]), None);
+        assert!(!members.are_missed_by(&terms, &urls("9"), Some(node(LOCAL))));
     }
 }

@@ -150,13 +150,13 @@ fn describe(edge: &ListedEdge<'_>, members: &MemberAddresses) -> Edge {
     }));
     let grant = &terms.grant;
     let profile = last.and_then(|last| last.report.profile.as_ref());
-    let lacks_member = |hub: &[String]| {
-        members.for_edge(terms, hub).is_some_and(|wanted| wanted.iter().any(|at| !hub.contains(at)))
-    };
+    let before_start = last.filter(|last| now.timestamp.since(last.at) > now.uptime);
+    let earlier_contact = before_start.and_then(|last| Some(last.report.contact?.node));
     // Until an edge sends its changed profile, nobody knows which addresses it has.
     let owes_profile = last.is_some_and(|last| last.report.known.is_some());
     let is_outdated = profile.map_or(owes_profile || terms.revision > terms.invited, |profile| {
-        !terms.are_followed_by(profile) || lacks_member(&profile.hub)
+        !terms.are_followed_by(profile)
+            || members.are_missed_by(terms, &profile.hub, earlier_contact)
     });
     // No other release omits it.
     let version = last.filter(|last| last.report.known.is_none()).map(|_| "0.2".to_owned());
