@@ -124,6 +124,35 @@ fn copies_become_stores_of_their_own_when_they_join() {
 }
 
 #[test]
+fn a_copy_keeps_its_tokens_if_only_the_command_reaches_the_hub() {
+    let fleet = Fleet::new("");
+    let machine = &fleet.machine;
+    // The command and the node run in different folders, so only the command finds the address.
+    machine.file("home/hub.url", &format!("http://{}", machine.address("hub")));
+    let invite = "edge invite shop --pull catalog --edge-url-file hub.url --local hub";
+    let invitation = machine.kvs([]).args(invite.split(' ')).output().unwrap().stdout;
+    fleet.copy("shop", "");
+    machine.run(["start", "shop"]);
+    let mut join = machine.kvs(["edge", "join", "-", "shop"]);
+    let refused = join.current_dir(machine.path("home")).write_stdin(invitation).assert().code(1);
+    assert!(fleet.accepts("shop", &fleet.root_token("image")));
+    one_line(&refused, ["hub.url", "nothing was changed"]);
+}
+
+#[test]
+fn a_running_copy_asks_on_a_terminal_before_its_tokens_end() {
+    let fleet = Fleet::new("");
+    fleet.copy("shop", "");
+    fleet.machine.run(["start", "shop"]);
+    let join = |typed| fleet.machine.typing(["edge", "join", "shops.edge", "shop"], typed, "");
+    let (shown, code) = join("n\n");
+    assert!(code == 1 && shown.contains("truncate -s 0"), "{shown}");
+    assert!(fleet.accepts("shop", &fleet.root_token("image")));
+    assert_eq!(join("y\n").1, 0);
+    fleet.assert_renewed("shop");
+}
+
+#[test]
 fn a_copy_of_an_edge_that_never_reached_its_hub_is_renewed_once() {
     let fleet = Fleet::new("");
     let machine = &fleet.machine;
@@ -281,4 +310,11 @@ fn a_copy_of_an_edge_becomes_its_own_when_it_enrols_under_another_name() {
     machine.run(["start", "copy"]);
     join("copy", "till-2").success();
     fleet.assert_renewed("copy");
+
+    // With new secrets, a former edge could not prove that its name is its own.
+    fleet.copy("former", "edge_file: former/edge.json\n");
+    machine.run(["start", "former"]);
+    super::edges::leave(machine, "former");
+    one_line(&join("former", "till-1").code(1), ["nothing was changed"]);
+    assert!(fleet.accepts("former", &fleet.root_token("image")));
 }

@@ -342,6 +342,10 @@ pub static ROUTES: &[Route] = &[
     Route::delete("leave_hub", "/api/edge", Endpoint::Plain(&edges::leave))
         .access(CLUSTER)
         .describe(edges::describe_leave),
+    Route::post("check_hub", "/api/edge/check", Endpoint::Plain(&edges::check_hub))
+        .access(CLUSTER)
+        .body(BodyRule::Batch)
+        .describe(edges::describe_check_hub),
     // Without a right, so that an edge which has lost all of its scopes can report that.
     Route::post("mirror", "/api/mirror", Endpoint::Plain(&edges::mirror::answer))
         .access(Access::EachItem)

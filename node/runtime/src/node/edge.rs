@@ -6,6 +6,7 @@ mod departure;
 mod guards;
 mod hidden;
 mod host;
+mod hub_check;
 mod invitation;
 pub(super) mod members;
 mod recovery;
@@ -21,6 +22,8 @@ use kvs_core::NodeId;
 pub use self::connection::HubConnection;
 pub(super) use self::connection::renewed_token;
 pub use self::guards::{NotCopied, OwnedElsewhere};
+#[doc(hidden)]
+pub use self::hub_check::HubCheck;
 pub use self::invitation::{device_name, load_invitation, read_invitation, with_named_files};
 #[doc(hidden)]
 pub use self::members::MemberAddresses;

@@ -63,9 +63,13 @@ impl OwnNode {
 
     /// A client for its admin socket, if the node runs.
     pub(crate) fn client(&self) -> Result<Option<Client>, Failure> {
+        self.client_with_timeout(REQUEST_TIMEOUT)
+    }
+
+    pub(crate) fn client_with_timeout(&self, timeout: Duration) -> Result<Option<Client>, Failure> {
         let socket = self.settings.data_dir.join(SOCKET);
         match UnixStream::connect(&socket) {
-            Ok(_) => remote::connect_socket(&socket, REQUEST_TIMEOUT).map(Some),
+            Ok(_) => remote::connect_socket(&socket, timeout).map(Some),
             Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => {
                 Err(Failure::new(format!(
                     "cannot open {}: {error}; try it with sudo",

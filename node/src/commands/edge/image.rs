@@ -1,6 +1,6 @@
 //! What `kvs edge join` reports about a store that is a copy. The node itself changes it, at its next start.
 
-use kvs_cli::{CommandResult, Failure, output};
+use kvs_cli::{CommandResult, Failure, output, terminal};
 use kvs_client::Client;
 use kvs_config::Settings;
 use kvs_edge::invitation::Invitation;
@@ -14,7 +14,7 @@ use super::status;
 use crate::commands::cluster::until_restarted;
 
 /// Fails if the node would refuse to start as an edge. `client` is that of a running node.
-pub(super) async fn check(
+pub(super) async fn verdict(
     settings: &Settings,
     invitation: &Invitation,
     client: Option<&Client>,
@@ -24,17 +24,38 @@ pub(super) async fn check(
         (Some(true), Some(client)) => ties(client).await?.verdict(settings, Some(invitation)),
         (_, None) => of_stopped(settings, invitation).unwrap_or(Verdict::Keep),
     };
-    match verdict {
-        Verdict::Refuse => return Err(ImageError::HasEdges(settings.data_dir.clone()).into()),
-        Verdict::Warn => output::notice(image::STILL_SHARED),
-        Verdict::Renew if client.is_none() => output::notice(format_args!(
-            "this store is a copy, as from a disk image, and becomes a store of its own at its next start: it keeps \
-             its keys and users, but its tokens become invalid; {}",
-            image::if_moved(&settings.data_dir)
-        )),
-        Verdict::Renew | Verdict::Keep => {}
+    if verdict == Verdict::Refuse {
+        return Err(ImageError::HasEdges(settings.data_dir.clone()).into());
     }
     Ok(verdict)
+}
+
+/// Reports what the next start does. Without a terminal it asks nothing, since scripts join the devices of an image.
+pub(super) fn announce(verdict: Verdict, settings: &Settings, may_ask: bool) -> CommandResult {
+    match verdict {
+        Verdict::Warn => output::notice(image::STILL_SHARED),
+        Verdict::Renew => {
+            output::notice(format_args!(
+                "this store is a copy, as from a disk image, and becomes a store of its own at its next start: it \
+                 keeps its keys and users, but its tokens become invalid; {}",
+                image::if_moved(&settings.data_dir)
+            ));
+            if may_ask && terminal::ask("Restart the node, and end all its tokens?") == Some(false)
+            {
+                return Err(Failure::new("nothing was changed"));
+            }
+        }
+        Verdict::Keep | Verdict::Refuse => {}
+    }
+    Ok(())
+}
+
+/// Completes a failure after the verdict was carried out, which the former settings do not take back.
+pub(super) fn after_renewal(verdict: Verdict, failure: Failure) -> Failure {
+    if verdict != Verdict::Renew {
+        return failure;
+    }
+    Failure::new(format!("{failure}; its earlier tokens stay invalid"))
 }
 
 /// Waits until a restarting node has carried out the verdict.

@@ -14,14 +14,10 @@ use kvs_client::{Client, ClientError, Convergence, ListOptions, PageOptions};
 use kvs_config::Settings;
 use kvs_core::Format;
 use kvs_edge::invitation::Invitation;
-use kvs_edge::message::{Follow, Request, Response};
-use kvs_edge::mirror::Fault;
 use kvs_edge::overlap;
 use kvs_edge::status::{Direction, Edge, EdgeStatus};
-use kvs_runtime::database::edges::OwnMirror;
-use kvs_runtime::node::edge::{
-    HubConnection, device_name, load_invitation, read_invitation, with_named_files,
-};
+use kvs_runtime::backup::image::Verdict;
+use kvs_runtime::node::edge::{HubCheck, device_name, load_invitation, read_invitation};
 use kvs_system::config::Environment;
 use kvs_system::data_dir::DataLock;
 use kvs_system::text::escaped;
@@ -34,7 +30,7 @@ use super::first_copy::{self, Outcome};
 use super::{image, status};
 use crate::commands::cluster::originals::Originals;
 use crate::commands::cluster::own_node::{Changes, OwnNode};
-use crate::commands::cluster::until_restarted;
+use crate::commands::cluster::{RESTART_TIMEOUT, until_restarted};
 
 /// In the data directory.
 const FILE: &str = "edge.json";
@@ -44,7 +40,8 @@ const FILE: &str = "edge.json";
 /// This saves an invitation or an enrolment file, and sets `edge_file` and small caches. A running node restarts, and the
 /// command waits for the first copy. Keys outside the mirrored prefixes stay local. Run this on each node of the edge.
 ///
-/// If the node does not reach its hub, it gets its former settings back.
+/// A running node first checks that it reaches its hub. A store that was copied or moved gets new secrets, which ends its
+/// tokens; on a terminal, the command asks before it restarts such a node.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Example:
@@ -68,6 +65,10 @@ pub(super) struct Join {
     /// Keep the default sizes of the caches, for an edge with much data or many clients
     #[arg(long)]
     keep_caches: bool,
+
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    yes: bool,
 }
 
 impl Join {
@@ -88,13 +89,16 @@ impl Join {
         let status = OptionFuture::from(client.as_ref().map(status::after_contact)).await.flatten();
         let change = Change { old, new: &invitation, status };
         change.check(self.force)?;
+        let verdict = image::verdict(&node.settings, &invitation, client.as_ref()).await?;
         // A stopped node may be prepared far from its hub.
-        if let Some(client) = &client {
-            check_stores(&invitation, client, change.keeps_name(&node.settings))
+        if let Some(client) = node.client_with_timeout(RESTART_TIMEOUT)? {
+            // A store proves its name with its secrets.
+            let is_known = verdict != Verdict::Renew && change.keeps_name(&node.settings);
+            check_stores(&invitation, &client, is_known)
                 .await
                 .map_err(|reason| Failure::new(format!("{reason}; nothing was changed")))?;
         }
-        let verdict = image::check(&node.settings, &invitation, client.as_ref()).await?;
+        image::announce(verdict, &node.settings, !self.yes && client.is_some())?;
         let originals = Originals::of(&[&node.config, &saved])?;
         self.configure(&node, &invitation).map_err(|failure| originals.restore(&failure))?;
         let Some(client) = client else {
@@ -110,11 +114,13 @@ impl Join {
         let was_edge = is_edge(&client).await;
         client.restart().await.map_err(|error| originals.restore(&error.into()))?;
         let began = SystemClock.now().0;
-        let outcome = match image::until_renewed(verdict, &node.settings).await {
-            Ok(()) => first_copy::wait(&client, &invitation, began).await,
-            Err(failure) => Outcome::Unused(Some(failure.to_string())),
-        };
-        conclude(outcome, &client, &originals, was_edge).await
+        if let Err(failure) = image::until_renewed(verdict, &node.settings).await {
+            let outcome = Outcome::Unused(Some(failure.to_string()));
+            return conclude(outcome, &client, &originals, was_edge).await;
+        }
+        let outcome = first_copy::wait(&client, &invitation, began).await;
+        let concluded = conclude(outcome, &client, &originals, was_edge).await;
+        concluded.map_err(|failure| image::after_renewal(verdict, failure))
     }
 
     /// A stopped node may be that of an image, so it takes its name only when it starts.
@@ -182,9 +188,7 @@ async fn check_stores(invitation: &Invitation, own: &Client, is_known: bool) -> 
             "this store has invited an edge of this name, and cannot be its own edge".to_owned()
         );
     }
-    check_hub(&with_named_files(invitation.clone())?, is_known)
-        .await
-        .map_err(|fault| fault.to_string())?;
+    check_hub(own, HubCheck { invitation: invitation.to_text(), is_known }).await?;
     // Only an edge's own mirror can tell its copies from the keys of clients.
     if is_edge(own).await { Ok(()) } else { check_vacant(invitation, own, &edges).await }
 }
@@ -215,24 +219,12 @@ async fn has_keys(own: &Client, prefix: &str) -> Result<bool, ClientError> {
     Ok(own.head(prefix).await?.is_some() || below.try_next().await?.is_some())
 }
 
-async fn check_hub(invitation: &Invitation, is_known: bool) -> Result<(), Fault> {
-    let mut hub = HubConnection::new(invitation, &OwnMirror::default())?;
-    if invitation.enrolment.is_some() {
-        // Only the node can prove that the name is its own.
-        return if is_known { Ok(()) } else { hub.check_enrolment().await };
-    }
-    let request = Request::Changes(Follow {
-        prefixes: invitation.grant.prefixes().cloned().collect(),
-        stamp: Some(0),
-        ..Follow::default()
-    });
-    match hub.call_any(request).await? {
-        // A hub that assigns prefixes replaces those of an older invitation.
-        Response::Changes(changes) if changes.is_reassigned => Ok(()),
-        Response::Changes(mut changes) => {
-            changes.refused.pop().map_or(Ok(()), |(_, reason)| Err(Fault::Refused(reason)))
-        }
-        _ => Err(Fault::Refused("the address of the invitation is not that of a hub".to_owned())),
+async fn check_hub(own: &Client, check: HubCheck) -> Result<(), String> {
+    match own.call_route(Method::POST, "api/edge/check", &check).await {
+        Ok(result) => result,
+        // Earlier releases lack this route.
+        Err(error) if error.status() == Some(404) => check.run().await,
+        Err(error) => Err(error.to_string()),
     }
 }
 

@@ -1,8 +1,10 @@
 //! `kvs edge join` under faults. `cli/edges.rs` has the cases that need no waiting.
 
+use std::io::{BufRead as _, BufReader, Write as _};
+
 use super::{AUTH, SHOP};
 use crate::cli::growth::start;
-use crate::support::{Home, Machine, Site, all_ready, one_line, stderr, wait};
+use crate::support::{Home, Machine, Site, all_ready, one_line, stderr, terminal, wait};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_join_succeeds_with_a_warning_while_one_of_two_nodes_of_the_hub_is_down() {
@@ -28,17 +30,27 @@ async fn a_join_succeeds_with_a_warning_while_one_of_two_nodes_of_the_hub_is_dow
 fn slow_test_a_node_that_does_not_reach_the_hub_after_its_restart_is_as_before() {
     let machine = Machine::new();
     start(&machine, "hub", "");
-    // The command and the node run in different folders, so only the command finds the address.
-    machine.file("home/hub.url", &format!("http://{}", machine.address("hub")));
-    let invite = ["edge", "invite", "shop", "--pull", "catalog", "--edge-url-file", "hub.url"];
-    machine.file("home/shop.edge", &machine.run(invite));
+    machine.file("shop.edge", &machine.run(["edge", "invite", "shop", "--pull", "catalog"]));
     start(&machine, "shop", "");
+    // The command asks before it renews a copy, and the hub goes away meanwhile.
+    machine.run(["stop", "shop"]);
+    let folders = ["data-shop", "copy"].map(|name| machine.path(name));
+    assert!(std::process::Command::new("cp").arg("-a").args(folders).status().unwrap().success());
+    start(&machine, "shop", "data_dir: copy\n");
     let config = || std::fs::read_to_string(machine.path("shop.yaml")).unwrap();
     let before = config();
 
-    let mut join = machine.kvs(["edge", "join", "shop.edge", "shop"]);
-    let refusal = stderr(&join.current_dir(machine.path("home")).assert().code(1));
-    assert!(refusal.contains("its former settings"), "{refusal}");
+    let (mut ours, theirs) = terminal();
+    let mut join = machine.std(["edge", "join", "shop.edge", "shop"]);
+    let mut child = join.stdin(theirs.try_clone().unwrap()).stderr(theirs).spawn().unwrap();
+    drop(join);
+    let mut shown = BufReader::new(ours.try_clone().unwrap());
+    shown.skip_until(b'?').unwrap();
+    machine.run(["stop", "hub"]);
+    ours.write_all(b"y\n").unwrap();
+    let refusal = shown.lines().map_while(Result::ok).last().unwrap();
+    assert_eq!(child.wait().unwrap().code(), Some(1), "{refusal}");
+    assert!(refusal.contains("former settings; its earlier tokens stay invalid"), "{refusal}");
     assert_eq!(config(), before);
     one_line(&machine.kvs(["edge", "status", "--local", "shop"]).assert().code(1), ["no edge"]);
     machine.run(["put", "catalog/a", "1", "--local", "shop"]);

@@ -94,6 +94,8 @@ fn example(route: &Route, token: &str, is_member: bool) -> Example {
         | "site_rejoin" | "download_backup" | "delete_backup" | "edge_status" | "leave_hub" => {
             (nothing(), 404)
         }
+        // It is only for the admin socket.
+        "check_hub" => (("", r#"{"invitation":"","is_known":false}"#.to_owned()), 422),
         "cluster_merge" => (("", "no versions".to_owned()), 422),
         "create_backup" => (nothing(), 202),
         "site_forget" => (("", r#"{"site":"x"}"#.to_owned()), 404),

@@ -4,14 +4,16 @@ mod changes;
 pub(crate) mod fleet;
 pub(crate) mod mirror;
 
-use kvs_client::Page;
+use kvs_client::{JSON_CONTENT_TYPE, Page};
 use kvs_edge::fleet::{InvitedEdge, NewEdge};
 use kvs_edge::status::{Edge, EdgeStatus};
+use kvs_runtime::node::edge::HubCheck;
+use utoipa::openapi::Object;
 
 use super::accounts::{self, PageQuery};
 use crate::http::handler::json_body;
 use crate::http::handler::response::json;
-use crate::http::openapi::describe::Description;
+use crate::http::openapi::describe::{Description, response_with};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::{Error, hub};
 
@@ -59,6 +61,28 @@ pub(crate) fn describe_status(operation: Description) -> Description {
         .summary("Returns the status of this edge")
         .answers::<EdgeStatus>(200, "The status.")
         .refuses(&[404, 503])
+}
+
+pub(crate) async fn check_hub(mut call: Call) -> HandlerResult {
+    call.query.finish()?;
+    // An invitation can make the node send any of its files to any address.
+    if !call.caller.is_local_admin() {
+        let reason = "a node checks an invitation only at its admin socket";
+        return Err(Error::Content(reason.to_owned()).into());
+    }
+    let check: HubCheck = json_body::read(&call)?;
+    call.release_body();
+    json(&check.run().await)
+}
+
+pub(crate) fn describe_check_hub(operation: Description) -> Description {
+    let bodies = [(JSON_CONTENT_TYPE, Object::new().into())];
+    operation
+        .summary("Checks that this node reaches the hub of an invitation")
+        .details("Only `kvs edge join` uses this route, and only the admin socket serves it.")
+        .takes(&bodies, "")
+        .answers_with(200, response_with("The result of the check.", &bodies))
+        .refuses(&[422])
 }
 
 pub(crate) async fn leave(call: Call) -> HandlerResult {
