@@ -1,7 +1,7 @@
 //! `kvs cluster invite` and `kvs cluster join`: one node becomes a cluster.
 
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::net::UnixListener;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -11,10 +11,12 @@ use http::StatusCode;
 use http::header::CONTENT_TYPE;
 use kvs_cli::cluster::joining::until_joined;
 use kvs_client::{Client, ErrorCode};
+use rcgen::{CertificateParams, KeyPair, SanType};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use uuid::Uuid;
 
+use super::accounts::pem;
 use crate::support::{Machine, NO_AUTH, http, one_line, stderr, stdout, wait};
 
 /// Starts a node with authentication and without seeds, as the package does. Returns its URL.
@@ -276,6 +278,124 @@ fn a_node_keeps_serving_if_the_cluster_does_not_accept_its_invitation() {
         let refused = join(&machine, &invitation, "node2").arg("--yes").assert().code(1);
         one_line(&refused, ["cluster file", "nothing was changed"]);
         assert_eq!(machine.get(&url, "own"), "1");
+    }
+}
+
+#[test]
+fn a_node_keeps_serving_if_it_lacks_the_room_or_a_port_to_join() {
+    let machine = Machine::new();
+    start(&machine, "node1", "");
+    let taken = TcpListener::bind((machine.address("node2").ip(), 0)).unwrap();
+    let port = taken.local_addr().unwrap().port().to_string();
+    let standalone = format!("{NO_AUTH}clustering_enabled: false\npeer_port: {port}\n");
+    let url = start(&machine, "node2", &standalone);
+    machine.put(&url, "own", "1");
+    let assert_refused = |invitation: &str, options: &[&str], cause: &str| {
+        let refused = join(&machine, invitation, "node2").arg("--yes").args(options).assert();
+        one_line(&refused.code(1), [cause, "nothing was changed"]);
+        assert_eq!(machine.get(&url, "own"), "1");
+    };
+    let invitation = invite(&machine, "node1");
+    assert_refused(&invitation, &[], "`peer_port`");
+
+    machine.run(["stop", "node2"]);
+    start(&machine, "node2", NO_AUTH);
+    let ip = machine.ip("node1");
+    let of_site =
+        machine.run(["cluster", "invite", "node1", "--address", &ip, "--own-site", "fra"]);
+    assert_refused(&of_site, &["--link-port", &port], "`link_port`");
+
+    // A sparse file makes the store larger than any disk of a test.
+    let padding = std::fs::File::create(machine.path("data-node2/store/padding")).unwrap();
+    padding.set_len(1 << 43).unwrap();
+    assert_refused(&of_site, &[], "no room");
+}
+
+/// Restarts nodes with `peer_tls`. Each has signed its own certificate, and trusts those of all.
+fn certify(machine: &Machine, names: &[&str]) {
+    let mut authorities = String::new();
+    for name in names {
+        let status = machine.cluster_status(&format!("http://{}", machine.address(name)));
+        let uri = format!("kvs:node:{}", status["node"].as_str().unwrap());
+        let (key, mut params) = (KeyPair::generate().unwrap(), CertificateParams::default());
+        params.distinguished_name.push(rcgen::DnType::CommonName, *name);
+        params.subject_alt_names.push(SanType::URI(uri.try_into().unwrap()));
+        let certificate = pem("CERTIFICATE", params.self_signed(&key).unwrap().der());
+        machine.file(&format!("{name}.pem"), &certificate);
+        machine.file(&format!("{name}.key"), &pem("PRIVATE KEY", key.serialized_der()));
+        authorities += &certificate;
+    }
+    machine.file("ca.pem", &authorities);
+    for name in names {
+        machine.run(["stop", name]);
+        let files = format!("ca_file: ca.pem, cert_file: {name}.pem, key_file: {name}.key");
+        machine.change_config(name, &format!("peer_tls: {{{files}}}\n"));
+        machine.run(["start", name]);
+    }
+}
+
+#[test]
+fn a_running_node_does_not_give_up_the_id_of_its_certificate() {
+    let machine = Machine::new();
+    let [first, _] = machine.cluster(["node1", "node2"]);
+    let lone = start(&machine, "lone", NO_AUTH);
+    machine.put(&lone, "own", "1");
+    certify(&machine, &["node1", "node2", "lone"]);
+    machine.wait_for_members(&first, 2);
+    let invitation = invite(&machine, "node1");
+
+    let refused = join(&machine, &invitation, "lone").arg("--yes").assert().code(1);
+    one_line(&refused, ["`peer_tls`", "nothing was changed"]);
+    assert_eq!(machine.get(&lone, "own"), "1");
+    machine.run(["stop", "lone"]);
+    let notices = stderr(&join(&machine, &invitation, "lone").arg("--yes").assert().success());
+    assert!(notices.contains("a certificate for its new id"), "{notices}");
+
+    // A member keeps its id, and probes with its certificate.
+    let at_client_port = ["--seed-nodes", &format!("peer://{}", machine.address("node1"))];
+    let refused = join(&machine, &invitation, "node2").args(at_client_port).assert().code(1);
+    one_line(&refused, ["other than a peer port", "nothing was changed"]);
+    join(&machine, &invitation, "node2").assert().success();
+
+    machine.run(["cluster", "leave", "--yes", "--local", "node2"]);
+    let refused = machine.kvs(["cluster", "rejoin", "--local", "node2"]).assert().code(1);
+    one_line(&refused, ["`peer_tls`"]);
+}
+
+#[test]
+#[ignore = "takes more than a minute"]
+fn slow_test_a_join_that_fails_after_the_restart_names_a_way_back() {
+    for settings in ["", "clustering_enabled: false\n"] {
+        let machine = Machine::new();
+        start(&machine, "node1", "");
+        let invitation = invite(&machine, "node1");
+        let url = start(&machine, "node2", settings);
+        machine.run(["put", "own", "1", "--local", "node2"]);
+        let token = machine.run(["token", "create", "--root", "--local", "node2"]);
+        let before = std::fs::read_to_string(machine.path("node2.yaml")).unwrap();
+
+        // The only member goes away between the probe and the restart, while the command waits for an answer.
+        let (mut terminal, theirs) = crate::support::terminal();
+        let file = machine.file("db.invite", &invitation);
+        std::fs::set_permissions(file, std::os::unix::fs::PermissionsExt::from_mode(0o600))
+            .unwrap();
+        let mut join = machine.std(["cluster", "join", "db.invite", "node2"]);
+        let mut child = join.stdin(theirs.try_clone().unwrap()).stderr(theirs).spawn().unwrap();
+        drop(join);
+        let mut shown = BufReader::new(terminal.try_clone().unwrap());
+        shown.skip_until(b'?').unwrap();
+        machine.run(["stop", "node1"]);
+        terminal.write_all(b"y\n").unwrap();
+        let error = shown.lines().map_while(Result::ok).last().unwrap();
+        assert_eq!(child.wait().unwrap().code(), Some(1), "{error}");
+
+        let restore = error.split('`').find_map(|part| part.strip_prefix("kvs backup ")).unwrap();
+        machine.run(["stop", "node2"]);
+        machine.kvs(["backup"]).args(restore.split(' ')).assert().success();
+        assert_eq!(std::fs::read_to_string(machine.path("node2.yaml.before")).unwrap(), before);
+        machine.file("node2.yaml", &before.replace("data-node2", "NEW"));
+        machine.run(["start", "node2"]);
+        assert_eq!(machine.run(["get", "own", "--server", &url, "--token", token.trim()]), "1\n");
     }
 }
 

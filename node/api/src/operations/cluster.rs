@@ -7,6 +7,7 @@ use kvs_core::engine::{ForgetError, Input, Phase, ReplicationStatus, UpgradeErro
 use kvs_core::failure_detector::Liveness;
 use kvs_core::members::Member;
 use kvs_core::{Body, Command, ContentType, Format, NodeId, Value};
+use kvs_runtime::backup::start_over::obstacles;
 use kvs_runtime::cluster::audit_heads::{self, NotAcknowledged};
 use kvs_runtime::cluster::replication::stored_members;
 use kvs_runtime::cluster::{Cluster, phase_name};
@@ -91,8 +92,15 @@ pub(crate) async fn rejoin(node: &Node) -> Result<ClusterStatus, Error> {
     if !node.database().admin().has_left() && !status.peers.iter().any(|peer| peer.founded_apart) {
         return Err(Error::NothingToRejoin);
     }
+    check_start_over(node)?;
     cluster_of(node)?.rejoin().await;
     Ok(status)
+}
+
+/// Refuses to give up the store if the node would then stop.
+pub(crate) fn check_start_over(node: &Node) -> Result<(), Error> {
+    let database = node.database();
+    obstacles::check(database.settings(), !database.admin().has_left()).map_err(Error::Content)
 }
 
 /// Removes the member with this ID or name.

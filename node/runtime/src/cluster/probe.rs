@@ -4,14 +4,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use kvs_client::ClusterFile;
+use kvs_client::peer::name_of;
 use kvs_config::{Seed, Settings};
 use kvs_core::{NodeId, SiteName};
 use kvs_network::failure_detector::resolve;
 use kvs_network::peer::link::LinkEndpoint;
-use kvs_network::peer::{Credentials, PeerClient, PeerError, PeerLimits, PeerName, Trust};
+use kvs_network::peer::{Credentials, PeerClient, PeerLimits, PeerName, Trust};
 use kvs_system::time::SystemClock;
-use tokio::net::TcpStream;
-use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use uuid::Uuid;
@@ -22,8 +21,7 @@ use super::ClusterError;
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct Probe {
-    /// `None` with `peer_tls`, whose certificate is only for the node itself. An open port then has to do.
-    credentials: Option<Arc<Credentials>>,
+    credentials: Arc<Credentials>,
     /// That of the node, if the addresses are link ports.
     site: Option<SiteName>,
 }
@@ -34,11 +32,15 @@ impl Probe {
         file: &ClusterFile,
         is_by_link: bool,
     ) -> Result<Self, ClusterError> {
-        let name = PeerName::Node(NodeId::new(Uuid::new_v4()));
-        let new = || Credentials::new(name, &Trust::of_secrets(file), Arc::new(SystemClock));
-        let credentials = settings.peer_tls.cert_file.is_none().then(new).transpose()?;
+        let trust = Trust::of(&settings.peer_tls, file)?;
+        let certified = match &trust {
+            Trust::Authority { chain, .. } => chain.first().and_then(name_of),
+            Trust::ClusterSecrets(_) => None,
+        };
+        let name = certified.unwrap_or_else(|| PeerName::Node(NodeId::new(Uuid::new_v4())));
+        let credentials = Arc::new(Credentials::new(name, &trust, Arc::new(SystemClock))?);
         let site = settings.site.clone().filter(|_| is_by_link);
-        Ok(Self { credentials: credentials.map(Arc::new), site })
+        Ok(Self { credentials, site })
     }
 
     /// Succeeds if a member answers at any address of the seed. The error says what to check.
@@ -54,14 +56,7 @@ impl Probe {
     }
 
     async fn try_address(&self, address: SocketAddr) -> Result<(), String> {
-        let limits = PeerLimits::default();
-        let Some(credentials) = self.credentials.clone() else {
-            let connected = timeout(limits.connect, TcpStream::connect(address)).await;
-            let connected = connected.unwrap_or_else(|elapsed| Err(elapsed.into()));
-            return connected
-                .map(drop)
-                .map_err(|source| PeerError::Unreachable { address, source }.explain());
-        };
+        let (credentials, limits) = (self.credentials.clone(), PeerLimits::default());
         let (tasks, shutdown) = (TaskTracker::new(), CancellationToken::new());
         let client = PeerClient::new(credentials.clone(), Arc::default(), limits, tasks, shutdown);
         let Some(site) = self.site.clone() else {

@@ -1,7 +1,9 @@
 //! `kvs cluster join`.
 
+mod aftermath;
+
 use std::io::{self, Read as _};
-use std::net::{IpAddr, ToSocketAddrs as _, UdpSocket};
+use std::net::{IpAddr, TcpListener, ToSocketAddrs as _, UdpSocket};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -12,8 +14,8 @@ use kvs_client::cluster_file::{Invitation, MAX_SIZE};
 use kvs_client::full::ClusterStatus;
 use kvs_client::{Client, ClusterFile};
 use kvs_config::{POD_FILE, Seed, Settings};
-use kvs_runtime::backup::start_over::INVITATION;
-use kvs_runtime::cluster::{Probe, StoreSummary, peer_port};
+use kvs_runtime::backup::start_over::{INVITATION, obstacles};
+use kvs_runtime::cluster::{Probe, StoreSummary, link_port, peer_port};
 use kvs_storage::store::{RocksOptions, RocksStore};
 use kvs_system::config::{Environment, existing};
 use kvs_system::data_dir::DataLock;
@@ -21,6 +23,7 @@ use reqwest::Method;
 use serde_json::json;
 use uuid::Uuid;
 
+use self::aftermath::Aftermath;
 use super::originals::Originals;
 use super::own_node::{Changes, OwnNode, check_changeable};
 use super::plain_file;
@@ -87,21 +90,29 @@ impl Join {
         let links = invitation.links.iter().map(|link| format!("peer://{link}").parse::<Seed>());
         let seeds = invitation.seed_nodes.iter().map(|seed| seed.parse::<Seed>());
         let addresses = seeds.chain(links).collect::<Result<Vec<_>, _>>()?;
+        let store = find_store(&node.settings, client.as_ref()).await?;
+        let before = match &client {
+            Some(client) => client.full().cluster().await.ok(),
+            None => None,
+        };
+        let former_cluster = store.as_ref().and_then(|store| store.cluster);
+        let moves = former_cluster != Some(invitation.file.cluster());
         if client.is_some() {
+            if moves || before.as_ref().is_some_and(ClusterStatus::has_left) {
+                let is_kept = moves && store.as_ref().is_some_and(|store| !store.unused);
+                obstacles::check(&node.settings, is_kept).map_err(|reason| unchanged(&reason))?;
+            }
+            check_ports(&node.settings, before.as_ref())?;
             // Seeds that are given as an option may include this node, and machines that have not joined yet.
             let (seeds, links) = addresses.split_at(invitation.seed_nodes.len());
             let is_by_link = seeds.is_empty() || has(&flags, "seed_nodes") && !links.is_empty();
             let probe = Probe::new(&node.settings, &invitation.file, is_by_link)?;
             check_reachable(&probe, if is_by_link { links } else { seeds }).await?;
         }
-        let store = find_store(&node.settings, client.as_ref()).await?;
         let changes = changes(&node, store, &invitation, &addresses, self.yes)?;
         let saved = node.settings.data_dir.join(INVITATION);
         let originals = Originals::of(&[&node.config, &saved])?;
-        let before = match &client {
-            Some(client) => client.full().cluster().await.ok(),
-            None => None,
-        };
+        let aftermath = Aftermath::new(&node, former_cluster);
         let beginning = async {
             node.set(&changes)?;
             if !node.settings.data_dir.exists() {
@@ -114,15 +125,24 @@ impl Join {
             Ok::<(), Failure>(())
         };
         beginning.await.map_err(|failure| originals.restore(&failure))?;
-        match client {
-            Some(client) => join(&client, before, &saved, invitation.file.cluster()).await,
-            None => output::line(format_args!(
-                "the node of {} joins cluster {} when it starts",
-                node.config.display(),
-                invitation.file.cluster()
-            )),
-        }
+        let cluster = invitation.file.cluster();
+        let Some(client) = client else {
+            if moves && node.settings.peer_tls.cert_file.is_some() {
+                output::notice(obstacles::NEEDS_CERTIFICATE);
+            }
+            let config = node.config.display();
+            return output::line(format_args!(
+                "the node of {config} joins cluster {cluster} when it starts"
+            ));
+        };
+        let joined = until_restarted_and_joined(&client, before.as_ref(), &saved, cluster).await;
+        let status = joined.map_err(|failure| aftermath.explain(&failure, &originals))?;
+        report(&status, before.as_ref())
     }
+}
+
+fn unchanged(reason: &str) -> Failure {
+    Failure::new(format!("{reason}; nothing was changed"))
 }
 
 fn has(flags: &[(String, String)], name: &str) -> bool {
@@ -176,6 +196,25 @@ async fn check_reachable(probe: &Probe, seeds: &[Seed]) -> CommandResult {
         "cannot reach the node of this invitation at {reason}; if this machine reaches it at another address, run \
          `kvs cluster invite --address IP` there; nothing was changed"
     )))
+}
+
+/// A node opens its ports only after it has given up its store. This tries those that a running node with the status
+/// `present` does not have yet.
+fn check_ports(settings: &Settings, present: Option<&ClusterStatus>) -> CommandResult {
+    let lacks_link = present.is_some_and(|status| status.site.is_none());
+    let peer = (present.is_none() && !settings.clustering_enabled).then(|| peer_port(settings));
+    let link = (lacks_link && settings.site.is_some()).then(|| link_port(settings));
+    for (setting, port) in [("peer_port", peer.transpose()?), ("link_port", link.transpose()?)] {
+        if let Some(port) = port
+            && let Err(error) = TcpListener::bind((settings.bind_address, port))
+            && error.kind() == io::ErrorKind::AddrInUse
+        {
+            return Err(unchanged(&format!(
+                "the node needs port {port}, which is in use; free it, or set `{setting}`"
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// The settings for the next start, after all checks and questions.
@@ -288,25 +327,26 @@ async fn find_store(
 }
 
 /// Waits for a node that restarts, and had the status `before`. It removes the saved `invitation` once it has used it.
-async fn join(
+async fn until_restarted_and_joined(
     client: &Client,
-    before: Option<ClusterStatus>,
+    before: Option<&ClusterStatus>,
     invitation: &Path,
     cluster: Uuid,
-) -> CommandResult {
-    let has_left = before.as_ref().is_some_and(ClusterStatus::has_left);
-    let is_same_node =
-        |status: &ClusterStatus| before.as_ref().is_some_and(|before| before.node == status.node);
+) -> Result<ClusterStatus, Failure> {
+    let departed = before.filter(|before| before.has_left()).map(|before| before.node);
     let has_restarted = |status: &ClusterStatus| {
-        !invitation.exists() && status.cluster == cluster && !(has_left && is_same_node(status))
+        !invitation.exists() && status.cluster == cluster && departed != Some(status.node)
     };
-    let status = until_joined(client, has_restarted).await?;
-    if is_same_node(&status) {
+    until_joined(client, has_restarted).await
+}
+
+fn report(status: &ClusterStatus, before: Option<&ClusterStatus>) -> CommandResult {
+    if before.is_some_and(|before| before.node == status.node) {
         // The members that it serves with may all be of its own store.
-        check_not_apart(&status)?;
+        check_not_apart(status)?;
     }
-    print_joined(&status)?;
-    check_site_is_reached(&status)
+    print_joined(status)?;
+    check_site_is_reached(status)
 }
 
 /// Without seeds, the second machine of a site joins over a link of its own, and never meets the first.

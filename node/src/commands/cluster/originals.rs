@@ -40,6 +40,13 @@ impl Originals {
         })
     }
 
+    /// For a failure after which the new files have to stay. Returns the path of a copy of the original.
+    pub(crate) fn save_beside(&self, path: &Path) -> Option<PathBuf> {
+        let text = self.0.iter().find(|(known, _)| known == path)?.1.as_ref()?;
+        let copy = path.with_added_extension("before");
+        replace(&copy, text, Some(0o600)).ok().map(|_| copy)
+    }
+
     fn write(&self) -> CommandResult {
         for (path, text) in &self.0 {
             match text {

@@ -27,10 +27,14 @@ pub struct Folder {
 }
 
 impl Folder {
-    /// `reserve` is the node's `disk_reserve`. A quarter more is left free, since a backup on the same disk must not
-    /// stop the node's writes.
+    /// `reserve` is the node's `disk_reserve`.
     pub fn new(path: &Path, reserve: u64) -> Self {
-        Self { path: path.to_owned(), reserve: reserve.saturating_add(reserve / 4) }
+        Self { path: path.to_owned(), reserve: Self::left_free(reserve) }
+    }
+
+    /// A quarter more than `disk_reserve`, since a backup on the same disk must not stop the node's writes.
+    pub(crate) const fn left_free(reserve: u64) -> u64 {
+        reserve.saturating_add(reserve / 4)
     }
 
     fn failed(&self, what: impl Into<String>) -> impl FnOnce(io::Error) -> BackupStorageError {

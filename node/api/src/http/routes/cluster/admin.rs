@@ -99,7 +99,7 @@ pub(crate) fn describe_rejoin(operation: Description) -> Description {
             "Joins as a new, empty node, after leaving or beside a store that was founded apart",
         )
         .answers::<ClusterStatus>(200, rejoining)
-        .refuses(&[404, 409, 503])
+        .refuses(&[404, 409, 422, 503])
 }
 
 /// `POST /cluster/merge`: takes over versions of another store.

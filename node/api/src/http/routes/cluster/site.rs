@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use kvs_client::full::{ClusterStatus, ForgetSiteRequest, SiteDeparture};
+use kvs_runtime::cluster::refusal_of_site;
 
 use crate::http::handler::json_body;
 use crate::http::handler::response::json;
 use crate::http::openapi::describe::Description;
 use crate::http::{Call, HandlerResult};
-use crate::operations::cluster::{cluster_of, forget_site, status_of};
+use crate::operations::cluster::{check_start_over, cluster_of, forget_site, status_of};
 
 /// How long a request waits for the site to leave, before it returns the progress.
 const LEAVE_WAIT: Duration = Duration::from_secs(5);
@@ -37,6 +38,9 @@ pub(crate) fn describe_leave(operation: Description) -> Description {
 pub(crate) async fn rejoin(call: Call) -> HandlerResult {
     call.query.finish()?;
     let status = status_of(&call.node).await?;
+    if refusal_of_site(&status).is_some() {
+        check_start_over(&call.node)?;
+    }
     cluster_of(&call.node)?.rejoin_site(call.database(), &status).await?;
     json(&status)
 }
@@ -47,7 +51,7 @@ pub(crate) fn describe_rejoin(operation: Description) -> Description {
     operation
         .summary("Makes a site whose store is refused copy the data of another site")
         .answers::<ClusterStatus>(200, rejoining)
-        .refuses(&[404, 409, 503])
+        .refuses(&[404, 409, 422, 503])
 }
 
 /// `POST /cluster/site/forget`: removes all members of a site that will not come back.
