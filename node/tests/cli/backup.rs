@@ -142,6 +142,8 @@ fn a_downloaded_backup_is_restored_under_any_name_unless_it_is_damaged() {
     ];
     machine.run(download);
     one_line(&machine.kvs(download).assert().code(1), ["exists already"]);
+    let verified = machine.run(["backup", "verify", "my backup (1)"]);
+    assert!(verified.starts_with("my backup (1) is valid"), "{verified}");
     machine.run(["backup", "restore", "my backup (1)", "--data-dir", "data-node2"]);
     assert_eq!(export(&machine, &machine.start("node2")), export(&machine, &url));
 

@@ -50,6 +50,8 @@ impl KeyOptions {
 pub(in crate::commands) struct BackupFile {
     pub(in crate::commands) storage: Arc<dyn BackupSource>,
     pub(in crate::commands) name: BackupName,
+    /// What messages call it. Without a manifest, that is its file, since `name` is then derived and appears in no list.
+    pub(in crate::commands) called: String,
     /// Its folder, if it may be unpacked there. A container may have no other one that can be written. But the folder of an
     /// encrypted backup must never get its content.
     pub(in crate::commands) scratch: Option<PathBuf>,
@@ -81,13 +83,15 @@ impl BackupFile {
         let is_absent =
             |file: &str| matches!(storage.open(file), Err(BackupStorageError::Absent { .. }));
         if let Some(name) = name.filter(|name| !is_absent(&name.manifest())) {
-            return Ok(Self { storage, name, scratch, _runtime: runtime });
+            let called = name.to_string();
+            return Ok(Self { storage, name, called, scratch, _runtime: runtime });
         }
         let loose = inspect(&storage, &file, scratch.as_deref())?;
         output::notice(format_args!(
             "{file} has no manifest beside it, so it is checked by its own checksums, and its time may be that of its last write"
         ));
-        Ok(Self { name: loose.name.clone(), storage: Arc::new(loose), scratch, _runtime: runtime })
+        let name = loose.name.clone();
+        Ok(Self { name, called: file, storage: Arc::new(loose), scratch, _runtime: runtime })
     }
 }
 

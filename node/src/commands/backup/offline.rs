@@ -84,7 +84,8 @@ pub(super) struct Restore {
 
 impl Verify {
     pub(super) fn run(self) -> CommandResult {
-        let BackupFile { storage, name, scratch, .. } = &BackupFile::open(&self.backup, &self.key)?;
+        let BackupFile { storage, name, called, scratch, .. } =
+            &BackupFile::open(&self.backup, &self.key)?;
         let progress = Progress::default();
         let verify_in = |scratch: &Path| {
             let verify = || backup::verify(&**storage, name, scratch, &progress);
@@ -100,7 +101,7 @@ impl Verify {
             Err(error) if lacks_room(&error) => {
                 let reason = with_root_cause(&error);
                 return Err(Failure::new(format!(
-                    "{name} was not checked: {reason}; set TMPDIR to a folder with room for it"
+                    "{called} was not checked: {reason}; set TMPDIR to a folder with room for it"
                 )));
             }
             verified => verified?,
@@ -109,7 +110,7 @@ impl Verify {
             return output::json(&manifest);
         }
         let (records, created) = (manifest.records, format::utc(manifest.created));
-        output::line(format_args!("{} is valid: {records} records as of {created}", manifest.name))
+        output::line(format_args!("{called} is valid: {records} records as of {created}"))
     }
 }
 
