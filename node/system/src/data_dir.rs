@@ -23,6 +23,7 @@ const LOCK_FILE: &str = "kvs.lock";
 
 /// Keeps the secrets and values of a node out of a Git repository around it.
 const GIT_IGNORE: &str = ".gitignore";
+const GIT_IGNORE_HEADING: &str = "# The data directory of a KVS node has its secrets.";
 
 /// Permission bits of users outside the file's group.
 const OTHERS: u32 = 0o007;
@@ -146,20 +147,33 @@ fn has_only_given_files(dir: &Path) -> io::Result<bool> {
 }
 
 /// A directory that had other files may be a person's own, such as the top of a repository, so only the node's files are
-/// ignored there. A failure does not matter to the node, and the next start tries again.
+/// ignored there, after the patterns of that person. A failure does not matter to the node, and the next start tries again.
 fn hide_from_git(data_dir: &Path, is_new: bool) {
     let path = data_dir.join(GIT_IGNORE);
-    if path.symlink_metadata().is_ok() {
-        return;
-    }
+    let text =
+        format!("{GIT_IGNORE_HEADING}\n{}\n", if is_new { "*".to_owned() } else { own_files() });
+    let is_enough = |line: &str| [GIT_IGNORE_HEADING, "*"].contains(&line.trim_end());
+    let _ = match fs::read(&path) {
+        Ok(old) if String::from_utf8_lossy(&old).lines().any(is_enough) => Ok(()),
+        // Git follows no link here, and root must not append to a file that the owner of the directory has chosen.
+        Ok(_) if path.is_symlink() => Ok(()),
+        Ok(_) => {
+            let file = OpenOptions::new().append(true).open(&path);
+            file.and_then(|mut file| file.write_all(format!("\n{text}").as_bytes()))
+        }
+        Err(_) if path.symlink_metadata().is_ok() => Ok(()),
+        Err(_) => draft::replace(&path, text.as_bytes(), SHARED, Survives::OldOrNew),
+    };
+}
+
+/// A pattern for each file of a node.
+fn own_files() -> String {
     let others =
         ["edge.json", "invitation.kvs", "rescue-*", "store.*", "audit.*", "rollback", "backup.tmp"];
     let own = owner::NEEDED.into_iter().chain(owner::USED).chain(others);
     let own: Vec<_> =
         own.filter(|name| *name != GIT_IGNORE).map(|name| format!("/{name}")).collect();
-    let patterns = if is_new { "*".to_owned() } else { own.join("\n") };
-    let text = format!("# The data directory of a KVS node has its secrets.\n{patterns}\n");
-    let _ = draft::replace(&path, text.as_bytes(), SHARED, Survives::OldOrNew);
+    own.join("\n")
 }
 
 fn write_pid(file: &mut File) -> io::Result<()> {
@@ -199,7 +213,11 @@ mod tests {
         assert!(shared.split(' ').all(|pattern| pattern.starts_with('/')), "{shared}");
         assert!(shared.contains("/cluster.kvs ") && shared.contains("/root-token "), "{shared}");
         fs::write(dir.path().join(GIT_IGNORE), "mine").unwrap();
-        assert_eq!(patterns(dir.path()), "mine");
+        for _start in 0..2 {
+            assert_eq!(patterns(dir.path()), format!("mine {shared}"));
+        }
+        fs::write(dir.path().join(GIT_IGNORE), "*\r\n!keep").unwrap();
+        assert_eq!(patterns(dir.path()), "* !keep");
     }
 
     #[test]
