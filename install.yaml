@@ -1660,6 +1660,13 @@ spec:
                     - debug
                     - trace
                     type: string
+                  login_ttl:
+                    description: "Lifetime of the tokens that `kvs login` gets, at most `token_max_ttl`. Longer: fewer sign-ins, but a person who is removed at the issuer keeps access for longer. Allowed: 1m to 30d."
+                    maxLength: 32
+                    type: string
+                    x-kubernetes-validations:
+                    - message: "write a duration such as 30s: a whole number and its unit, one of ms, s, m, h, d"
+                      rule: self.matches('^[0-9]+(ms|s|m|h|d)$')
                   max_clock_drift:
                     description: "Tolerated difference between clocks. A clock that differs from most others of its site by a quarter of it is outvoted. Larger: fewer warnings, but writes of a node whose clock is ahead win over later ones for longer. Allowed: 1s to 1h."
                     maxLength: 32
@@ -1678,7 +1685,7 @@ spec:
                       Otherwise they require `admin:cluster:read`.
                     type: boolean
                   oidc:
-                    description: "External issuers whose tokens are accepted, by OpenID Connect: a list of mappings with issuer, audience, prefix and optionally `user_claim`, `groups_claim`, `jwks_uri` and `ca_file`. A token has the rights of the user and groups in this cluster that are named by the prefix and the claims. For the web console, add `client_id`, and optionally `scopes` and either `client_secret_file` or `client_secret_env`."
+                    description: "External issuers whose tokens are accepted, by OpenID Connect: a list of mappings with issuer, audience, prefix and optionally `user_claim`, `groups_claim`, `jwks_uri` and `ca_file`. A token has the rights of the user and groups in this cluster that are named by the prefix and the claims. For the web console and `kvs login`, add `client_id`, and optionally `scopes` and either `client_secret_file` or `client_secret_env`. An issuer can be repeated with another audience and prefix; the first entry whose audience is in a token applies."
                     items:
                       description: An OpenID Connect issuer.
                       properties:
@@ -1778,6 +1785,9 @@ spec:
                     x-kubernetes-validations:
                     - message: "write a duration such as 30s: a whole number and its unit, one of ms, s, m, h, d"
                       rule: self.matches('^[0-9]+(ms|s|m|h|d)$')
+                  store_name:
+                    description: "Name of the store, such as `prod`, for the web console and for questions before changes: up to 63 letters, digits, `.`, `-` and `_`. Give all nodes of a cluster the same name, and each edge its own. Anyone who reaches the node can read it. Default: none."
+                    type: string
                   sync_interval:
                     description: "Interval of digest comparisons with one other member after another. With more than four members, they are more frequent, so that each member has its turn within three intervals. Longer: less traffic, but writes that a replication stream missed are found later. Allowed: 1s to 1h."
                     maxLength: 32

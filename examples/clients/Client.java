@@ -14,37 +14,18 @@ import java.util.function.BiConsumer;
 public class Client {
     static final String SERVER = System.getenv("KVS_SERVER");
     static final HttpClient HTTP = HttpClient.newHttpClient();
-    static volatile String token = System.getenv("KVS_TOKEN");
+    static final String TOKEN = System.getenv("KVS_TOKEN");
 
     static <T> HttpResponse<T> call(String method, String path, String body, BodyHandler<T> as, String... headers)
             throws IOException, InterruptedException {
         var request = HttpRequest.newBuilder(URI.create(SERVER + path))
                 .method(method, BodyPublishers.ofString(body))
-                .header("Authorization", "Bearer " + token)
+                .header("Authorization", "Bearer " + TOKEN)
                 .header("Content-Type", "application/json");
         if (headers.length > 0) request.headers(headers);
         HttpResponse<T> response = HTTP.send(request.build(), as);
         if (response.statusCode() >= 300) throw new IOException(method + " " + path + ": " + response.statusCode());
         return response;
-    }
-
-    /** Replaces the token by a new one, which is valid for another hour. */
-    static void renew() throws IOException, InterruptedException {
-        String answer = call("POST", "/api/tokens", "{\"ttl\": \"1h\"}", BodyHandlers.ofString()).body();
-        token = answer.replaceFirst("(?s).*\"token\":\"([^\"]+)\".*", "$1");
-    }
-
-    static void keepRenewing() {
-        while (true) {
-            try {
-                Thread.sleep(1_800_000);
-                renew();
-            } catch (IOException error) {
-                System.out.println("not renewed: " + error.getMessage());
-            } catch (InterruptedException end) {
-                return;
-            }
-        }
     }
 
     /** Passes on each change below a prefix. After a break it goes on where it was. */
@@ -79,11 +60,6 @@ public class Client {
     }
 
     public static void main(String[] arguments) throws Exception {
-        renew();
-        var renewing = new Thread(Client::keepRenewing);
-        renewing.setDaemon(true);
-        renewing.start();
-
         var written = call("PUT", "/kv/home/lamp", "{\"on\": true}", BodyHandlers.discarding());
         // With the session of the write, any node returns what was written.
         String session = written.headers().firstValue("Kvs-Session").orElseThrow();

@@ -1,20 +1,8 @@
 #!/usr/bin/env bash
 # KVS with curl. Set KVS_SERVER, such as http://127.0.0.1:8080, and KVS_TOKEN.
 set -euo pipefail
-umask 077
-token=$(mktemp)
-trap 'kill $(jobs -p) 2>/dev/null; rm -f "$token"' EXIT
-printf %s "$KVS_TOKEN" >"$token"
 
-call() { curl -sS --fail-with-body -H "Authorization: Bearer $(<"$token")" "$@"; }
-
-# Replaces the token by a new one, which is valid for another hour.
-renew() {
-  local answer
-  answer=$(call "$KVS_SERVER/api/tokens" -H 'Content-Type: application/json' -d '{"ttl": "1h"}') || return
-  sed -E 's/.*"token":"([^"]+)".*/\1/' <<<"$answer" >"$token.new"
-  mv "$token.new" "$token"
-}
+call() { curl -sS --fail-with-body -H "Authorization: Bearer $KVS_TOKEN" "$@"; }
 
 # Prints each change below a prefix. After a break it goes on where it was.
 watch() {
@@ -36,9 +24,6 @@ watch() {
     sleep 1
   done
 }
-
-renew
-while sleep 1800; do renew || true; done &
 
 # With the header Kvs-Session of the write, any node returns what was written.
 session=$(call -X PUT "$KVS_SERVER/kv/home/lamp" -d '{"on": true}' -o /dev/null -D - | sed -n '/^kvs-session/Is/\r//p')

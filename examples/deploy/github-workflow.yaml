@@ -19,7 +19,6 @@ defaults:
 
 env:
   KVS_SERVER: ${{ vars.KVS_SERVER }}
-  KVS_ARCHIVE: ${{ vars.KVS_ARCHIVE }}
 
 jobs:
   plan:
@@ -34,16 +33,24 @@ jobs:
           submodules: recursive
       - &install
         name: Install kvs
+        env:
+          KVS_ARCHIVE: ${{ vars.KVS_ARCHIVE }}
+          KVS_CA_PEM: ${{ vars.KVS_CA_PEM }}
         run: |
-          curl -fsSL "$KVS_ARCHIVE" | tar -xz -C "$RUNNER_TEMP"
-          dirname "$RUNNER_TEMP"/kvs-*/kvs >>"$GITHUB_PATH"
-      - &sign-in
-        name: Sign in
-        run: |
-          curl -fsS -H "Authorization: Bearer $ACTIONS_ID_TOKEN_REQUEST_TOKEN" \
-            "$ACTIONS_ID_TOKEN_REQUEST_URL&audience=kvs" | jq -er .value >"$RUNNER_TEMP/identity"
+          mkdir "$RUNNER_TEMP/kvs"
+          curl -fsSL "$KVS_ARCHIVE" | tar -xz --strip-components=1 -C "$RUNNER_TEMP/kvs"
+          echo "$RUNNER_TEMP/kvs" >>"$GITHUB_PATH"
+          if [ -n "$KVS_CA_PEM" ]; then
+            echo "$KVS_CA_PEM" >"$RUNNER_TEMP/kvs/ca.crt"
+            echo "KVS_CA=$RUNNER_TEMP/kvs/ca.crt" >>"$GITHUB_ENV"
+          fi
+      - run: kvs login --github
       - name: Plan
-        run: kvs plan config --skip-secrets --markdown --token-file "$RUNNER_TEMP/identity" | tee -a "$GITHUB_STEP_SUMMARY"
+        # The summary has room for 1 MB. The log has all of a longer plan.
+        run: |
+          kvs plan config --skip-secrets --full --markdown >>"$GITHUB_STEP_SUMMARY" || failure=$?
+          kvs plan config --skip-secrets --full
+          exit "${failure:-0}"
 
   apply:
     if: github.event_name == 'push'
@@ -57,14 +64,19 @@ jobs:
     steps:
       - *checkout
       - *install
-      - *sign-in
+      - name: Install sops
+        env:
+          SOPS_PROGRAM: ${{ vars.SOPS_PROGRAM }}
+        run: |
+          if [ -n "$SOPS_PROGRAM" ]; then
+            curl -fsSL "$SOPS_PROGRAM" -o "$RUNNER_TEMP/kvs/sops"
+            chmod +x "$RUNNER_TEMP/kvs/sops"
+          fi
+      # GitHub's token expires within minutes, so it is exchanged for a KVS token that outlasts the checks.
+      - run: kvs login --github --ttl 1h
       - name: Apply
-        # For encrypted files, install sops, and set SOPS_AGE_KEY from a secret of the production environment.
-        # GitHub's token expires within minutes, so it is exchanged for a KVS token that outlasts the checks.
-        # --for is the time for which the `instances` of each stage in kvs-apply.yaml must keep running.
+        env:
+          SOPS_AGE_KEY: ${{ secrets.SOPS_AGE_KEY }}
         # With `exec`, the signal of a cancelled job reaches kvs, which then undoes the rollout.
         # kvs reads the commit message from Git. Do not interpolate it here, where the shell could run it as code.
-        run: |
-          KVS_TOKEN=$(kvs token create --ttl 1h --token-file "$RUNNER_TEMP/identity")
-          export KVS_TOKEN
-          exec kvs apply config --yes --for 10m
+        run: exec kvs apply config --yes --wait

@@ -25,8 +25,8 @@ use clap_complete::Shell;
 use kvs_cli::{
     CommandResult, RunBlocking as _, accounts, background, bench, config, conflicts, copy, delete,
     deploy, diff, edit, env, erase, export, failure, get, grep, history, import, instances, list,
-    member, metadata, output, put, render, retention, rollback, schema, session, site, status,
-    systemd, token, ui, usage, watch,
+    login, member, metadata, output, put, render, retention, rollback, schema, session, site,
+    status, systemd, token, ui, usage, watch,
 };
 use kvs_system::config::Environment;
 
@@ -50,7 +50,7 @@ Try it:
   kvs ui                                 open the web console
   kvs stop                               stop the node
 
-Commands find your own node on this machine and need no token there. For other nodes: --server and --token.
+Commands find your own node on this machine and need no token there. For other nodes: kvs login, or --server and --token.
 Exit codes: 0 success, 1 failure or no such key, 2 wrong usage, 3 no node at the address, 64 invalid configuration.
 Help for one command: kvs COMMAND --help"
 )]
@@ -106,6 +106,8 @@ enum Command {
     Chmod(metadata::Chmod),
     Chown(metadata::Chown),
     Explain(metadata::Explain),
+    Login(login::Login),
+    Logout(login::Logout),
     User(accounts::Users),
     Group(accounts::Groups),
     Token(token::Tokens),
@@ -205,6 +207,8 @@ impl Command {
             Self::Chmod(chmod) => chmod.run_blocking(&environment),
             Self::Chown(chown) => chown.run_blocking(&environment),
             Self::Explain(explain) => explain.run_blocking(&environment),
+            Self::Login(login) => login.run_blocking(&environment),
+            Self::Logout(logout) => logout.run_blocking(&environment),
             Self::User(user) => user.run_blocking(&environment),
             Self::Group(group) => group.run_blocking(&environment),
             Self::Token(token) => token.run_blocking(&environment),

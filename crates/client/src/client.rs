@@ -35,6 +35,7 @@ mod schemas;
 mod servers;
 mod session;
 pub(crate) mod settings;
+mod sign_in;
 mod usage;
 pub(crate) mod values;
 pub(crate) mod watch;
@@ -73,6 +74,8 @@ pub fn http_client(
 pub struct Client {
     http: Transport,
     base: Url,
+    /// See [`Client::with_address`].
+    address: Option<Arc<str>>,
     /// Marked as sensitive, so that debug output does not contain it.
     authorization: Option<HeaderValue>,
     /// See [`Client::with_token_advice`].
@@ -144,6 +147,7 @@ impl Client {
         Ok(Self {
             http,
             base,
+            address: None,
             authorization,
             token_advice: None,
             servers: None,
@@ -188,6 +192,19 @@ impl Client {
     /// The URL of the server. Of several, it is the first one that the client was created with.
     pub fn base_url(&self) -> &Url {
         &self.base
+    }
+
+    /// The same client, whose transport leads to this address whatever the URL is, as that of a Unix socket does.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_address(self, address: &str) -> Self {
+        Self { address: Some(address.into()), ..self }
+    }
+
+    /// Where requests go, for people.
+    #[doc(hidden)]
+    pub fn address(&self) -> &str {
+        self.address.as_deref().unwrap_or_else(|| self.base.as_str().trim_end_matches('/'))
     }
 
     fn last_response(&self) -> MutexGuard<'_, LastResponse> {

@@ -38,9 +38,8 @@ mod tests;
 
 pub use self::{
     account::{
-        CreatedToken, Explanation, Group, GroupMember, GroupPatch, NewAccount, NewToken,
-        RotateKeys, RotatedKeys, SignInCode, SignInIssuer, SignIns, SignedIn, Token, TokenKey,
-        User, UserPatch, WhoAmI,
+        Explanation, Group, GroupMember, GroupPatch, NewAccount, NewToken, RotateKeys, RotatedKeys,
+        SignInCode, SignInIssuer, SignIns, SignedIn, TokenKey, User, UserPatch, WhoAmI,
     },
     audit::{AuditEntry, AuditHead, AuditPage, AuditPeer},
     backup::{BackupFailure, BackupProgress, BackupStarted},
@@ -70,8 +69,8 @@ pub use self::{
     problem::{Absence, PROBLEM_CONTENT_TYPE, Problem, SESSION_BEHIND, SESSION_INVALID},
     released::{
         Backup, BackupStatus, Backups, BatchRequest, ClusterStatus, Conflict, ConflictVersion,
-        Delivery, Deployment, DeploymentDetails, DeploymentRequest, Duties, DutyOrder, DutyRequest,
-        Health, ParsedFile, PeerStatus, Revision,
+        CreatedToken, Delivery, Deployment, DeploymentDetails, DeploymentRequest, Duties,
+        DutyOrder, DutyRequest, Health, ParsedFile, PeerStatus, Revision, Token,
     },
     transfer::{TransferRequest, Transferred},
     validation::{SchemaItem, Validation, Violation},
@@ -82,7 +81,9 @@ pub use self::{
 ///
 /// [`Client::full`](crate::Client::full) requests them. The types with the same names outside of this module never change.
 pub mod full {
-    pub use super::account::GroupReference;
+    pub use super::account::SignInRequest;
+    pub use super::account::{CreatedToken, GroupReference, Token};
+    pub use super::account::{KeyRotation, RevokedTokens};
     pub use super::audit::{AcknowledgeRequest, AcknowledgedRewrite};
     pub use super::backup::{Backup, BackupStatus, Backups};
     pub use super::batch::{BatchRequest, ImportProblem, ParsedFile};

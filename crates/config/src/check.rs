@@ -37,6 +37,7 @@ pub(crate) fn refusals(effective: &Effective) -> impl Iterator<Item = Problem> {
     let (s3, place) = (&settings.backup_s3, "place for backups");
     let broken = [
         ("node_id", node_name(settings)),
+        ("store_name", store_name(settings)),
         ("data_dir", data_dir(settings)),
         ("cors_allowed_origins", cors(settings)),
         ("seed_nodes", malformed("seed", &settings.seed_nodes, Seed::from_str)),
@@ -87,6 +88,17 @@ fn node_name(settings: &Settings) -> Option<Reason> {
     (!is_valid).then(|| Reason::not_a("name", &name.escape_debug().to_string(), Some(wanted())))
 }
 
+/// `kvs login` uses it as the name of a folder, and people type it as an argument.
+fn store_name(settings: &Settings) -> Option<Reason> {
+    let name = settings.store_name.as_deref()?;
+    let is_valid = name.len() <= 63
+        && name.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || ".-_".contains(c));
+    let wanted = "of up to 63 letters, digits, `.`, `-` and `_` that begins with a letter or digit";
+    let shown = name.escape_debug().to_string();
+    (!is_valid).then(|| Reason::not_a("name", &shown, Some(wanted.to_owned())))
+}
+
 fn data_dir(settings: &Settings) -> Option<Reason> {
     settings.data_dir.as_os_str().is_empty().then_some(Reason::NoValue)
 }
@@ -135,8 +147,16 @@ fn oidc(settings: &Settings) -> Option<Reason> {
         if !begins_a_name(&issuer.prefix) {
             return refused(&issuer.prefix, "no user or group has a name that begins so");
         }
-        if settings.oidc[..at].iter().any(|other| other.issuer == issuer.issuer) {
-            return refused(&issuer.issuer, "it is a duplicate");
+        for earlier in settings.oidc[..at].iter().filter(|other| other.issuer == issuer.issuer) {
+            // A job chooses its audience freely. With one prefix, it could choose how its claims become a name.
+            if earlier.audience == issuer.audience || earlier.prefix == issuer.prefix {
+                let why =
+                    "it is a duplicate; each entry of an issuer needs its own audience and prefix";
+                return refused(&issuer.issuer, why);
+            }
+            if earlier.client_id.is_some() && issuer.client_id.is_some() {
+                return refused(&issuer.issuer, "only one of its entries can have a client_id");
+            }
         }
     }
     None

@@ -28,6 +28,11 @@ settings! {
         /// id of the node is a separate UUID.
         node_id: Option<String> = None;
 
+        /// Name of the store, such as `prod`, for the web console and for questions before changes: up to 63
+        /// letters, digits, `.`, `-` and `_`. Give all nodes of a cluster the same name, and each edge its own.
+        /// Anyone who reaches the node can read it. Default: none.
+        store_name: Option<String> = None;
+
         /// Address to listen on for clients. A loopback address accepts only connections from this machine;
         /// 0.0.0.0 accepts IPv4 on all interfaces, and IPv6 too if `advertise_address` is an IPv6 address; ::
         /// accepts both.
@@ -176,11 +181,16 @@ settings! {
         token_max_ttl: Duration = Duration::days(30),
             between(Duration::minutes(1), Duration::MAX);
 
+        /// Lifetime of the tokens that `kvs login` gets, at most `token_max_ttl`. Longer: fewer sign-ins, but a
+        /// person who is removed at the issuer keeps access for longer.
+        login_ttl: Duration = Duration::hours(12), between(Duration::minutes(1), Duration::days(30));
+
         /// External issuers whose tokens are accepted, by OpenID Connect: a list of mappings with issuer,
         /// audience, prefix and optionally `user_claim`, `groups_claim`, `jwks_uri` and `ca_file`. A token
         /// has the rights of the user and groups in this cluster that are named by the prefix and the claims.
-        /// For the web console, add `client_id`, and optionally `scopes` and either `client_secret_file` or
-        /// `client_secret_env`.
+        /// For the web console and `kvs login`, add `client_id`, and optionally `scopes` and either `client_secret_file` or
+        /// `client_secret_env`. An issuer can be repeated with another audience and prefix; the first entry
+        /// whose audience is in a token applies.
         oidc: Vec<OidcIssuer> = Vec::new();
 
         /// Keeps a tamper-evident audit log of all changes and denied requests. Changes while it is off are

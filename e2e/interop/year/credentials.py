@@ -40,9 +40,8 @@ class Administrator:
 
     def create_accounts(self, hub: Node, invitation_options: str) -> None:
         self.hub, self.invitation_options = hub, invitation_options
-        for user in ("ann", "web", "job"):
+        for user in ("ann", "job"):
             hub.kvs(f"user create {user} --scope read")
-        self.add(Credential("an application's token", 30, ("credential-expiring", '"web"'), self.token))
         self.add(Credential("an enrolment", 45, ("enrolment-expiring", '"shops"'), self.enrolment))
 
     def add(self, credential: Credential) -> None:
@@ -78,9 +77,6 @@ class Administrator:
 
     def client_certificate(self, days: int) -> None:
         self.world.write("ann.pem", self.sign("ann", days, LEAF) + self.world.read("ann.key"))
-
-    def token(self, days: int) -> None:
-        self.world.write("web.token", self.hub.kvs(f"token create --user web --ttl {days}d"))
 
     def enrolment(self, days: int) -> None:
         options = f"--names enrolled* --uses 10 --ttl {days}d --push events/{{name}} {self.invitation_options}"

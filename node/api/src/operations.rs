@@ -29,6 +29,7 @@ pub(crate) mod history;
 pub(crate) mod hub;
 pub(crate) mod import;
 pub(crate) mod key_access;
+pub(crate) mod lasting;
 pub(crate) mod merge;
 pub(crate) mod metadata;
 pub(crate) mod rate_limit;

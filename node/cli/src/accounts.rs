@@ -7,7 +7,7 @@ use kvs_types::name::ROOT_USER;
 
 use crate::acks::AckOptions;
 use crate::remote::Remote;
-use crate::{CommandResult, Failure, format, output, terminal};
+use crate::{CommandResult, Failure, format, output, question};
 
 /// Create, list, change and delete users.
 ///
@@ -182,10 +182,14 @@ impl Users {
             UserAction::Delete { user: Changed { name, target }, yes } => {
                 // Scripts of earlier releases have no `--yes`, so nothing else requires it.
                 let question = "Delete the user root? All of its tokens stop working.";
-                if name == ROOT_USER && !yes && terminal::ask(question) == Some(false) {
+                let client = target.client(environment).await?;
+                let asks = name == ROOT_USER && !yes;
+                if asks && question::ask(&client, question).await == Some(false) {
                     return Err(Failure::new("nothing was changed"));
                 }
-                target.change(environment, async |client| client.delete_user(&name).await).await
+                client.delete_user(&name).await?;
+                target.acks.note_other_sites(&client).await;
+                Ok(())
             }
             UserAction::List(All { remote }) => {
                 print_users(&remote.client(environment).await?.users().await?, &remote)

@@ -10,7 +10,7 @@ use crate::format::shell_options;
 use crate::output;
 
 /// How long a command that has succeeded waits to learn of other sites.
-const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Args)]
 pub(crate) struct AckOptions {

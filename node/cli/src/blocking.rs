@@ -41,7 +41,7 @@ run_blocking! {
     deploy::Apply, deploy::Deployments, deploy::Plan, diff::Diff, edit::Edit, erase::Erase,
     export::Export, get::Get, grep::Grep, history::History, history::Restore, import::Import,
     instances::Instances, list::Ls,
-    list::Tree, member::Members, metadata::Chmod, metadata::Chown, metadata::Explain,
+    list::Tree, login::Login, login::Logout, member::Members, metadata::Chmod, metadata::Chown, metadata::Explain,
     metadata::Stat, put::Put, render::Render, retention::Retentions, rollback::Rollback,
     schema::Schemas, site::Sites, status::Status, token::Tokens, ui::Ui, usage::Du, usage::Quotas,
     watch::Watch,

@@ -14,7 +14,7 @@ use kvs_client::full::{ClusterStatus, HealthMode};
 use kvs_system::config::Environment;
 
 use crate::remote::Remote;
-use crate::{CommandResult, Failure, output, stranded, terminal};
+use crate::{CommandResult, Failure, output, question, stranded};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -102,7 +102,7 @@ impl Leave {
         let ClusterStatus { name, cluster, .. } = &before;
         let question = format!("{name} will leave cluster {cluster} permanently. Continue?");
         stranded::warn(&client, |member| member.id == before.node).await;
-        terminal::confirm(self.yes || before.departure.is_some(), &question)?;
+        question::confirm(&client, self.yes || before.departure.is_some(), &question).await?;
         let mut status = client.full().leave().await?;
         let mut last_progress = String::new();
         while !status.has_left() {

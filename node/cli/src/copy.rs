@@ -8,7 +8,7 @@ use kvs_system::config::Environment;
 
 use crate::format::counted;
 use crate::remote::Remote;
-use crate::{CommandResult, Failure, get, hidden, output, terminal};
+use crate::{CommandResult, Failure, get, hidden, output, question};
 
 const RATE_LIMIT_PAUSE: Duration = Duration::from_secs(1);
 
@@ -86,7 +86,8 @@ impl Arguments {
             && transfer.keys == 0
         {
             let others = if self.recursive { ", and all others that are in the way" } else { "" };
-            terminal::confirm(false, &format!("{}. Replace it{others}?", problem.detail))?;
+            let question = format!("{}. Replace it{others}?", problem.detail);
+            question::confirm(&transfer.client, false, &question).await?;
             transfer.request.replace = true;
             result = transfer.run().await;
         }

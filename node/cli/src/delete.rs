@@ -11,7 +11,7 @@ use crate::acks::AckOptions;
 use crate::format::counted;
 use crate::id_prefix::IdPrefix;
 use crate::remote::Remote;
-use crate::{CommandResult, Failure, get, hidden, output, terminal};
+use crate::{CommandResult, Failure, get, hidden, output, question};
 
 /// Keys in one request. By default a node accepts 1,000.
 const BATCH: usize = 500;
@@ -92,7 +92,7 @@ impl Delete {
         }
         let keys = self.keys.join(", ");
         let question = format!("Delete {} at and below {keys}?", counted(items.len(), "key"));
-        terminal::confirm(self.yes, &question)?;
+        question::confirm(client, self.yes, &question).await?;
         let mut kept = Vec::new();
         for batch in items.chunks(BATCH) {
             kept.extend(delete_unchanged(client, batch).await?);

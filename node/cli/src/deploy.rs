@@ -91,9 +91,10 @@ use self::target::Target;
 pub(crate) use self::target::{below, name_below, parse_prefix};
 pub(crate) use self::writer::Writer;
 pub use self::writer::new_id;
+use crate::difference::Extent;
 use crate::fault::Fault;
 use crate::remote::Remote;
-use crate::{CommandResult, Failure, output, terminal};
+use crate::{CommandResult, Failure, output, question};
 
 /// Show what `kvs apply` would change.
 ///
@@ -124,6 +125,10 @@ pub struct Plan {
     /// Print the plan as Markdown, for a pull request
     #[arg(long, conflicts_with = "json")]
     markdown: bool,
+
+    /// Shorten no value and no list of changed fields; --markdown then fits a job summary (1 MB) instead of a comment
+    #[arg(long, conflicts_with = "offline")]
+    full: bool,
 
     /// Print the JSON Schema of kvs-apply.yaml, for editors
     #[arg(long, conflicts_with = "folder")]
@@ -234,9 +239,9 @@ impl Plan {
         let review = self.common.review(&client, (&target, &origin), None, reporter).await?;
         let states = review.read_states().await?;
         let plans = review.plans(&states).await;
-        self.common
-            .print(&client, &plans, if self.markdown { Form::Markdown } else { Form::Text })
-            .await?;
+        let form = if self.markdown { Form::Markdown } else { Form::Text };
+        let extent = if self.full { Extent::Full } else { Extent::Short };
+        self.common.print(&client, &plans, form, extent).await?;
         review::refuse(review.reasons(&plans, None).await?, "This plan cannot be applied.")?;
         if let Some(file) = &self.out {
             plan_file::write(file, &review, &plans).await?;
@@ -248,7 +253,8 @@ impl Plan {
 
 impl Apply {
     pub async fn run(self, environment: &Environment) -> CommandResult {
-        let (script, remote) = (self.check.script()?, &self.common.remote);
+        let remote = &self.common.remote;
+        let script = self.check.script(script::CheckedStore::of(remote, environment))?;
         let reporter = &Reporter::of_command(remote);
         let (target, origin) =
             self.common.read(&self.folder, Purpose::Deployment, false, reporter)?;
@@ -274,14 +280,14 @@ impl Supervisor for Person<'_> {
     type Stop = Failure;
 
     async fn inspect(&mut self, plans: &[plan::Plan<'_>]) -> CommandResult {
-        self.command.common.print(self.client, plans, Form::Text).await
+        self.command.common.print(self.client, plans, Form::Text, Extent::Short).await
     }
 
     fn refusal(reasons: Fault) -> Failure {
         reasons.into()
     }
 
-    fn confirm(&self, plans: &[plan::Plan<'_>]) -> CommandResult {
+    async fn confirm(&self, plans: &[plan::Plan<'_>]) -> CommandResult {
         let question = if !plans.iter().all(plan::Plan::is_empty) {
             "Apply?"
         } else if plans.iter().any(|plan| check::resumes(self.check, plan)) {
@@ -289,7 +295,7 @@ impl Supervisor for Person<'_> {
         } else {
             return Ok(());
         };
-        terminal::confirm(self.command.yes, question)
+        question::confirm(self.client, self.command.yes, question).await
     }
 
     async fn watch(
@@ -345,8 +351,15 @@ impl Common {
         })
     }
 
-    async fn print(&self, client: &Client, plans: &[plan::Plan<'_>], form: Form) -> CommandResult {
+    async fn print(
+        &self,
+        client: &Client,
+        plans: &[plan::Plan<'_>],
+        form: Form,
+        extent: Extent,
+    ) -> CommandResult {
         let form = if self.remote.json { Form::Json } else { form };
-        output::even_if_closed(plan_output::print(client, plans, self.reveal.reveal(), form).await)
+        let reveal = self.reveal.reveal();
+        output::even_if_closed(plan_output::print(client, plans, reveal, form, extent).await)
     }
 }

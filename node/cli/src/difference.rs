@@ -1,6 +1,6 @@
 //! What differs between two values: JSON, YAML and TOML by field, other text by line, and other bytes by size.
 //!
-//! All texts in the results are short and have their control characters escaped, so they can be printed as they are.
+//! All texts in the results are short, unless [`Extent::Full`] is asked for, and have their control characters escaped, so they can be printed as they are.
 
 mod excerpts;
 mod fields;
@@ -34,6 +34,13 @@ pub(crate) const MAX_ALIGNMENT: Duration = Duration::from_millis(200);
 /// The bytes that the aliases of YAML may add. A document that needs more is compared by line.
 const MAX_EXPANSION: usize = 4 << 20;
 const HIDDEN: &str = "(hidden)";
+
+/// How much of long values is shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Extent {
+    Short,
+    Full,
+}
 
 /// The differences between two values. It has no changes only if [`is_same`] holds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -80,14 +87,6 @@ impl Difference {
         let more = (self.omitted > 0).then(|| format!("and {} more", self.omitted));
         self.changes.iter().map(Change::to_string).chain(more).collect()
     }
-
-    fn add(&mut self, change: impl FnOnce() -> Change) {
-        if self.changes.len() < MAX_CHANGES {
-            self.changes.push(change());
-        } else {
-            self.omitted += 1;
-        }
-    }
 }
 
 impl fmt::Display for Change {
@@ -125,11 +124,20 @@ fn content(value: &Value) -> &[u8] {
 
 /// Compares two values of `key`, whose name only matters to [`Reveal::ExceptSecrets`].
 pub fn between(key: &str, old: &Value, new: &Value, reveal: Reveal) -> Difference {
+    compare(key, [old, new], reveal, Extent::Short)
+}
+
+pub(crate) fn compare(
+    key: &str,
+    [old, new]: [&Value; 2],
+    reveal: Reveal,
+    extent: Extent,
+) -> Difference {
     let deadline = (tokio::time::Instant::now() + MAX_ALIGNMENT).into_std();
-    let mut comparison = Comparison { difference: Difference::default(), deadline };
+    let mut comparison = Comparison { difference: Difference::default(), deadline, extent };
     if old.content_type() != new.content_type() {
         let [old, new] = [old, new].map(|value| escaped(value.content_type()).to_string());
-        comparison.difference.add(|| Change::ContentType { old, new });
+        comparison.add(|_| Change::ContentType { old, new });
     }
     if content(old) != content(new) && old.as_bytes() != new.as_bytes() {
         comparison.values(old, new, reveal.within(key));
@@ -169,6 +177,15 @@ pub fn summary(key: &str, value: &Value, reveal: Reveal) -> String {
         return excerpts::start(&Node::parse(&json).show(reveal));
     }
     if hides(text(value).unwrap_or_default(), reveal) { HIDDEN.to_owned() } else { excerpt(value) }
+}
+
+/// A value that is added. In full, it can have several lines.
+pub(crate) fn added(key: &str, value: &Value, reveal: Reveal, extent: Extent) -> String {
+    if extent == Extent::Short || reveal.within(key) == Reveal::Nothing {
+        return summary(key, value, reveal);
+    }
+    let text = whole(key, value, reveal).to_string();
+    text.lines().map(|line| escaped(line).to_string()).collect::<Vec<_>>().join("\n")
 }
 
 /// A complete value without what must not be revealed. Unlike the other results here, it is not escaped.
@@ -235,12 +252,21 @@ fn documents(value: &Value) -> Option<Box<RawValue>> {
 struct Comparison {
     difference: Difference,
     deadline: Instant,
+    extent: Extent,
 }
 
 /// An item of each of two sequences, or of only one, with its position.
 type Pair<'a, T> = [Option<(usize, &'a T)>; 2];
 
 impl Comparison {
+    fn add(&mut self, change: impl FnOnce(Extent) -> Change) {
+        if self.extent == Extent::Full || self.difference.changes.len() < MAX_CHANGES {
+            self.difference.changes.push(change(self.extent));
+        } else {
+            self.difference.omitted += 1;
+        }
+    }
+
     fn values(&mut self, old: &Value, new: &Value, reveal: Reveal) {
         let before = self.difference.changes.len();
         // Earlier releases stored YAML and TOML as plain text.
@@ -261,7 +287,7 @@ impl Comparison {
             Change::Bytes { old_size: old.as_bytes().len(), new_size: new.as_bytes().len() }
         };
         if self.difference.changes.len() == before {
-            self.difference.add(|| otherwise);
+            self.add(|_| otherwise);
         }
     }
 
@@ -269,10 +295,10 @@ impl Comparison {
         let has_secret = hides(old, reveal) || hides(new, reveal);
         let [old, new] = [old, new].map(|text| text.lines().collect::<Vec<_>>());
         for [old, new] in self.unequal_pairs(&old, &new) {
-            self.difference.add(|| {
+            self.add(|extent| {
                 let number = new.or(old).map_or(0, |(at, _)| at + 1);
                 let sides = [old, new].map(|side| side.map(|(_, line)| format!("\"{line}\"")));
-                let [old, new] = excerpts::of_sides(sides, has_secret);
+                let [old, new] = excerpts::of_sides(sides, has_secret, extent);
                 Change::Line { number, old, new }
             });
         }

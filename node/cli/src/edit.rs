@@ -13,7 +13,7 @@ use tempfile::TempPath;
 
 use crate::format::{self, ttl_until};
 use crate::remote::Remote;
-use crate::{CommandResult, Failure, output, put, terminal};
+use crate::{CommandResult, Failure, output, put, question};
 
 /// The editors to try without VISUAL and EDITOR. Debian's `editor` is the one that the user chose.
 const EDITORS: [&str; 3] = ["editor", "nano", "vi"];
@@ -67,7 +67,7 @@ impl Edit {
                 },
             };
             let question = format!("Cannot write: {}. Edit it again?", escaped(&mistake));
-            if terminal::ask(&question) != Some(true) {
+            if question::ask(&client, &question).await != Some(true) {
                 return Err(draft.keep(&mistake));
             }
         }

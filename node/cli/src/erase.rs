@@ -7,7 +7,7 @@ use kvs_system::text::escaped;
 
 use crate::acks::AckOptions;
 use crate::remote::Remote;
-use crate::{CommandResult, Failure, format, output, terminal};
+use crate::{CommandResult, Failure, format, output, question};
 
 /// Erase the earlier values of a key on all nodes, such as a pasted secret.
 ///
@@ -57,7 +57,7 @@ impl Erase {
             "This erases {} and all earlier values of it on other nodes, and cannot be undone. Continue?",
             self.contents(&preview)
         );
-        terminal::confirm(self.yes, &question)?;
+        question::confirm(&client, self.yes, &question).await?;
         let erasing = self.acks.apply(client.clone());
         let erased = erasing.erase_history(&self.key, preview.kept).await?;
         self.report(&erased, &format!("erased {}", self.contents(&erased)))?;

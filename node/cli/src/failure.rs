@@ -4,6 +4,7 @@ use std::error::Error;
 use std::fmt;
 use std::io::{self, Write as _};
 use std::process::ExitCode;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use kvs_client::{ClientError, ErrorCode, OUTCOME_UNKNOWN, Problem, UNAVAILABLE};
@@ -13,6 +14,7 @@ use kvs_types::causes::with_root_cause;
 
 use crate::fault::Fault;
 use crate::local_nodes::{self, LocalNodes};
+use crate::remote::{DEFAULT_SERVER, saved};
 
 pub(crate) const FAILED: u8 = 1;
 pub const USAGE: u8 = 2;
@@ -31,6 +33,9 @@ static HAS_TOKEN_ADVICE: AtomicBool = AtomicBool::new(false);
 pub(crate) fn note_token_advice(has_advice: bool) {
     HAS_TOKEN_ADVICE.store(has_advice, Ordering::Relaxed);
 }
+
+/// The saved store that the command uses, which excludes `--ca` and `KVS_CA`.
+pub(crate) static SAVED_STORE: OnceLock<String> = OnceLock::new();
 
 /// Why a command ends without success.
 #[derive(Debug)]
@@ -133,7 +138,9 @@ pub(crate) fn of_request(reason: String, error: &ClientError) -> Fault {
             return Fault::with_code(reason, NOT_RUNNING);
         }
         error if let Some(fault) = error.tls_fault() => {
-            let remedy = Remedy::of_command(fault.remedy("--ca or KVS_CA"));
+            let login = SAVED_STORE.get().map(|name| format!("`kvs login {name} --ca FILE`"));
+            let setting = login.as_deref().unwrap_or("--ca or KVS_CA");
+            let remedy = Remedy::of_command(fault.remedy(setting));
             return Fault::with_code(
                 Diagnostic::new(error.to_string()).with_remedy(remedy),
                 NOT_RUNNING,
@@ -142,14 +149,16 @@ pub(crate) fn of_request(reason: String, error: &ClientError) -> Fault {
         error if error.proxy().is_some() => {
             "check that proxy, or list the node in NO_PROXY".to_owned()
         }
-        ClientError::Connect { .. } => {
-            "is a node running there? `kvs status` shows yours, `kvs start` starts one".to_owned()
+        ClientError::Connect { url, .. } => {
+            let hint = "is a node running there? `kvs status` shows yours, `kvs start` starts one";
+            let is_default = url.origin().ascii_serialization() == DEFAULT_SERVER;
+            if is_default { with_saved_stores(hint) } else { hint.to_owned() }
         }
         error if error.status() == Some(401) && HAS_TOKEN_ADVICE.load(Ordering::Relaxed) => {
             String::new()
         }
         error if error.code() == Some(ErrorCode::TokenExpired) => EXPIRED_TOKEN_HINT.to_owned(),
-        error if error.status() == Some(401) => credentials_hint(),
+        error if error.status() == Some(401) => with_saved_stores(&credentials_hint()),
         error if error.code() == Some(ErrorCode::SessionBehind) => {
             "to accept earlier data, remove ~/.kvs/sessions".to_owned()
         }
@@ -178,13 +187,19 @@ pub(crate) fn is_unknown_request(problem: &Problem) -> bool {
     }
 }
 
+/// No command selects a saved store by itself, so people forget to name it.
+fn with_saved_stores(hint: &str) -> String {
+    let options = saved::options(&Environment::read());
+    options.map_or_else(|| hint.to_owned(), |options| format!("{hint}; or use {options}"))
+}
+
 fn credentials_hint() -> String {
     match LocalNodes::find(&Environment::read()).choices().as_slice() {
         [] if local_nodes::has_service() => {
             "the service on this machine needs no token from root: try it with sudo".to_owned()
         }
         [] => {
-            "to create a token, run `kvs token create --root` on the node's machine or in its pod"
+            "sign in with `kvs login ADDRESS`, or run `kvs token create --root` on the node's machine or in its pod"
                 .to_owned()
         }
         nodes => {

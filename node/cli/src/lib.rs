@@ -15,6 +15,8 @@ pub mod local_nodes;
 pub mod output;
 mod past;
 mod problems;
+#[doc(hidden)]
+pub mod question;
 pub mod remote;
 pub mod session;
 mod stranded;
@@ -54,6 +56,8 @@ mod process;
 pub mod render;
 
 pub mod accounts;
+#[doc(hidden)]
+pub mod login;
 pub mod token;
 pub mod ui;
 

@@ -8,7 +8,7 @@ use kvs_system::config::Environment;
 use crate::id_prefix::IdPrefix;
 use crate::remote::Remote;
 use crate::site::UNKNOWN_NODES;
-use crate::{CommandResult, Failure, format, output, stranded, terminal};
+use crate::{CommandResult, Failure, format, output, question, stranded};
 
 /// List the members of a cluster.
 #[derive(Debug, Args)]
@@ -85,7 +85,7 @@ impl Forget {
                 && (nodes.contains(&member.name) || nodes.contains(&member.id.to_string()))
         };
         stranded::warn(&client, is_lost).await;
-        terminal::confirm(self.yes, &question)?;
+        question::confirm(&client, self.yes, &question).await?;
         let mut status = None;
         for node in &nodes {
             status = Some(client.full().forget(node).await?);

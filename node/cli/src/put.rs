@@ -4,7 +4,7 @@ use std::fmt::{Arguments, Display};
 use std::io::{self, Read as _};
 
 use clap::Args;
-use kvs_client::{Condition, PutOptions, Value, Written};
+use kvs_client::{Client, Condition, PutOptions, Value, Written};
 use kvs_system::config::Environment;
 use kvs_system::text::{self, escaped};
 use serde_json::value::RawValue;
@@ -14,7 +14,7 @@ use crate::difference::{Reveal, preview};
 use crate::format::{self, shell_word};
 use crate::id_prefix::IdPrefix;
 use crate::remote::Remote;
-use crate::{CommandResult, Failure, output, terminal};
+use crate::{CommandResult, Failure, output, question, terminal};
 
 /// Write a value.
 ///
@@ -70,7 +70,7 @@ pub struct Put {
 impl Put {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         self.check_arguments()?;
-        let value = self.value()?;
+        let value = self.value(environment).await?;
         let client = self.acks.apply(self.remote.client(environment).await?);
         let condition = match (&self.if_match, self.if_absent) {
             (Some(version), _) => {
@@ -129,7 +129,7 @@ impl Put {
         )
     }
 
-    fn value(&self) -> Result<Value, Failure> {
+    async fn value(&self, environment: &Environment) -> Result<Value, Failure> {
         let bytes = read_argument(&self.value)?;
         if let Some(content_type) = &self.content_type {
             return Ok(Value::bytes(content_type.clone(), bytes));
@@ -142,7 +142,11 @@ impl Put {
             Ok(json) => Ok(Value::Json(json)),
             // The text is from a file or another program, so there is nothing to ask its user.
             Err(error) if text != self.value => Err(not_json(&error)),
-            Err(error) => ask_for_json(&text).unwrap_or_else(|| Err(not_json(&error))),
+            Err(error) if !terminal::can_ask() => Err(not_json(&error)),
+            Err(error) => {
+                let client = self.remote.client(environment).await?;
+                ask_for_json(&client, &text).await.unwrap_or_else(|| Err(not_json(&error)))
+            }
         }
     }
 }
@@ -167,13 +171,13 @@ fn not_json(reason: &dyn Display) -> Failure {
 }
 
 /// Offers the JSON that a typed value probably means. `None` if there is no terminal to ask on.
-fn ask_for_json(text: &str) -> Option<Result<Value, Failure>> {
+async fn ask_for_json(client: &Client, text: &str) -> Option<Result<Value, Failure>> {
     let (json, cause) = match restore_quotes(text) {
         Some(json) => (json, ", perhaps because the shell removed its quotation marks"),
         None => (serde_json::Value::from(text).to_string(), ""),
     };
     let question = format!("{} is not JSON{cause}. Store {}?", escaped(text), escaped(&json));
-    Some(if terminal::ask(&question)? {
+    Some(if question::ask(client, &question).await? {
         RawValue::from_string(json).map(Value::Json).map_err(Failure::from)
     } else {
         Err(Failure::new("nothing was written; --text stores the value as text"))

@@ -1,6 +1,7 @@
 //! The options of client commands that select a node, and the connection to it.
 
 mod choice;
+pub(crate) mod saved;
 mod sources;
 
 use std::net::TcpStream;
@@ -46,12 +47,18 @@ const TOKEN_HELP: &str = "Token to authenticate with [env: KVS_TOKEN] [default: 
                           on this machine, else token in the Secret]";
 const TOKEN_FILE_HELP: &str = "File with the token; env, render and watch read it again for each \
                                connection [env: KVS_TOKEN_FILE]";
+const STORE_HELP: &str =
+    "Store that `kvs login` has saved, with its address and token [env: KVS_STORE]";
 const LOCAL_HELP: &str =
     "Node on this machine, by its name or configuration file; no token is needed";
 
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Node")]
 pub struct Remote {
+    #[arg(long, value_name = "NAME", help = STORE_HELP)]
+    #[arg(conflicts_with_all = ["server", "ca", "cert", "token", "token_file", "local"])]
+    pub(crate) store: Option<String>,
+
     #[arg(long, value_name = "URL", help = SERVER_HELP)]
     pub(crate) server: Option<String>,
 
@@ -126,6 +133,21 @@ impl Address {
 }
 
 impl Remote {
+    /// As with only `--server`, `--ca` and `--token`.
+    pub(crate) fn at(server: Option<String>, ca: Option<PathBuf>, token: String) -> Self {
+        Self { server, ca, token: Some(token), ..Self::default() }
+    }
+
+    /// As with only `--store`.
+    pub(crate) fn of_store(name: String) -> Self {
+        Self { store: Some(name), ..Self::default() }
+    }
+
+    /// Whether an option selects the node.
+    pub(crate) const fn names_node(&self) -> bool {
+        self.store.is_some() || self.server.is_some() || self.local.is_some()
+    }
+
     /// The options for a suggested command, which must go to the same store. A token is left out, since it is a secret.
     pub(crate) fn to_options(&self) -> String {
         let token_file = self.token_file.as_ref().map(|path| path.display().to_string());
@@ -137,6 +159,7 @@ impl Remote {
     pub(crate) fn to_options_without_token(&self) -> String {
         let text = |path: &Option<PathBuf>| Some(path.as_ref()?.display().to_string());
         crate::format::shell_options([
+            ("store", self.store.clone()),
             ("server", self.server.clone()),
             ("local", text(&self.local)),
             ("ca", text(&self.ca)),
@@ -209,8 +232,8 @@ impl Remote {
     /// The session of the last commands to these servers. Nodes of this machine need none.
     pub(crate) fn saved_session(&self, environment: &Environment) -> Saved {
         let is_in_secret = || self.secret_addresses(environment).is_ok_and(|found| found.is_some());
-        let is_given =
-            self.local.is_none() && (self.server(environment).is_some() || is_in_secret());
+        let is_named = self.server(environment).or(self.store_name(environment)).is_some();
+        let is_given = self.local.is_none() && (is_named || is_in_secret());
         let Some(home) = environment.home.as_deref().filter(|_| is_given) else {
             return Saved::default();
         };
@@ -218,9 +241,15 @@ impl Remote {
         Saved::load(home, addresses.iter().filter_map(Address::url))
     }
 
-    /// The addresses of the node: at least one, and several only if `--server` or the Secret has them. Without those, the result
-    /// depends on which nodes run now.
+    /// The addresses of the node: at least one, and several only if `--server`, the saved store or the Secret has them. Without
+    /// those, the result depends on which nodes run now.
     pub(crate) fn addresses(&self, environment: &Environment) -> Result<Vec<Address>, Failure> {
+        if let Some(store) = self.saved_store(environment)? {
+            return Ok(store.urls().map(|url| Address::Url(url.to_owned())).collect());
+        }
+        if !self.names_node() && self.overrules_store(environment) {
+            saved::note_ignored("KVS_SERVER, a token or a certificate is given too; use --store");
+        }
         if let Some(config) = &self.local {
             let data_dir = LocalNodes::find(environment).named(config)?.data_dir;
             return Ok(vec![Address::Socket(data_dir.join(SOCKET))]);
@@ -276,7 +305,8 @@ pub(crate) fn unconnected() -> Result<Client, Failure> {
 
 /// Connects to an admin socket, which grants all rights.
 pub fn connect_socket(path: &Path, timeout: Duration) -> Result<Client, Failure> {
-    Ok(Client::with_http(SOCKET_URL, None, socket_http(path, timeout)?)?)
+    let client = Client::with_http(SOCKET_URL, None, socket_http(path, timeout)?)?;
+    Ok(client.with_address(&format!("{UNIX}{}", path.display())))
 }
 
 fn socket_http(path: &Path, timeout: Duration) -> Result<reqwest::Client, Failure> {
@@ -294,7 +324,7 @@ pub(crate) fn connect(
     Ok(Client::with_transport(server, token, transport(tls, timeout)?)?)
 }
 
-fn transport(tls: &Tls, timeout: Duration) -> Result<Transport, Failure> {
+pub(crate) fn transport(tls: &Tls, timeout: Duration) -> Result<Transport, Failure> {
     Ok(Transport::new(builder(timeout), tls, Proxies::from_env())?)
 }
 

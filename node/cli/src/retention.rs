@@ -5,7 +5,7 @@ use kvs_config::Duration;
 use kvs_system::config::Environment;
 
 use crate::remote::Remote;
-use crate::{CommandResult, format, output, terminal};
+use crate::{CommandResult, format, output, question};
 
 /// Keep every version of the keys of a prefix for a period.
 ///
@@ -84,7 +84,7 @@ impl Change {
                 format::prefix(prefix),
                 before.period
             );
-            terminal::confirm(self.yes, &question)?;
+            question::confirm(&client, self.yes, &question).await?;
         }
         match period {
             Some(period) => Ok(client.set_retention(prefix, &period.to_string()).await?),

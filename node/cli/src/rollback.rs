@@ -17,7 +17,7 @@ use crate::deploy::{self, Reporter, RevealOptions, Revert, WaitOptions, Writer};
 use crate::format::{self, counted, shell_word};
 use crate::past::{self, Time};
 use crate::remote::Remote;
-use crate::{CommandResult, Failure, hidden, output, terminal};
+use crate::{CommandResult, Failure, hidden, output, question, terminal};
 
 /// The keys of each action that are shown before the question.
 const SHOWN: u64 = 10;
@@ -192,7 +192,8 @@ impl Rollback {
                     "before `kvs cluster upgrade`, only a new backup can undo a rollback",
                 );
             }
-            terminal::confirm(self.yes, &format!("Roll {} back?", format::prefix(self.path())))?;
+            let question = format!("Roll {} back?", format::prefix(self.path()));
+            question::confirm(&client, self.yes, &question).await?;
             // Before the first write, since the command may be killed, and '10m ago' is another time by then.
             self.print(&format!("To continue after an interruption: {again}"))?;
             if has_history {

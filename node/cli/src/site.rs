@@ -8,7 +8,7 @@ use kvs_system::config::Environment;
 use kvs_types::SiteName;
 
 use crate::remote::Remote;
-use crate::{CommandResult, Failure, output, stranded, terminal};
+use crate::{CommandResult, Failure, output, question, stranded};
 
 /// No node can check this, since the only record of such a node is on the other side of the partition.
 pub(crate) const UNKNOWN_NODES: &str =
@@ -106,7 +106,7 @@ impl Leave {
             "All nodes of the site {site} will leave cluster {cluster} permanently. Continue?"
         );
         stranded::warn(&client, |_| true).await;
-        terminal::confirm(self.yes, &question)?;
+        question::confirm(&client, self.yes, &question).await?;
         let mut departure = client.leave_site().await?;
         let mut reported = String::new();
         while let Some(&member) = departure.remaining.first() {
@@ -147,7 +147,7 @@ impl Forget {
             "Writes that only the site {site} has will be lost to the cluster, {UNKNOWN_NODES}. Continue?"
         );
         stranded::warn(&client, |_| false).await;
-        terminal::confirm(self.yes, &question)?;
+        question::confirm(&client, self.yes, &question).await?;
         let status = client.forget_site(site).await?;
         if self.remote.json {
             return output::json(&status);

@@ -3,11 +3,15 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use kvs_client::{Client, NewToken, RotateKeys, Token, WhoAmI};
+use kvs_client::full::{KeyRotation, Token};
+use kvs_client::{Client, NewToken, RotateKeys, WhoAmI};
 use kvs_system::config::{self, DEFAULT_FILE, Environment};
 use kvs_types::name::ROOT_USER;
+use reqwest::Method;
+use tokio::time::timeout;
 
 use crate::accounts::ChangeTarget;
+use crate::acks::STATUS_TIMEOUT;
 use crate::id_prefix::IdPrefix;
 use crate::local_nodes::LocalNodes;
 use crate::remote::Remote;
@@ -15,16 +19,18 @@ use crate::{CommandResult, Failure, format, output};
 
 /// Create, list and revoke tokens.
 ///
-/// A token permits what both its scopes and those of its user permit, until it expires. It is shown only once and not
-/// stored. Client commands take it from --token or `KVS_TOKEN`.
+/// A token permits what both its scopes and those of its user permit, until it expires or is revoked. It is shown only once
+/// and not stored. Client commands take it from --token or `KVS_TOKEN`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   export KVS_TOKEN=$(kvs token create --root)        all rights, on the node's machine
   kvs token create --user alice --scope read --ttl 8h
+  kvs token create --user till --ttl never           for an application
   kvs token whoami
   kvs token list --user alice
   kvs token revoke 0190b6f2-4c1e-4c7e-9d0a-0a8a3c1f2b11
+  kvs token revoke --user alice                      all tokens of alice
   kvs token rotate-key")]
 pub struct Tokens {
     #[command(subcommand)]
@@ -36,9 +42,9 @@ enum Action {
     Create(Create),
     /// Show the user and the scopes of the current token
     Whoami(WhoAmIArguments),
-    /// List tokens by their ids; the tokens themselves are not stored
+    /// List valid tokens, with the scopes that they have now and their last use
     List(List),
-    /// Revoke a token
+    /// Revoke a token, or all tokens of a user
     Revoke(Revoke),
     RotateKey(RotateKey),
 }
@@ -57,7 +63,8 @@ struct Create {
     #[arg(long = "scope", value_name = "SCOPE")]
     scopes: Vec<String>,
 
-    /// Lifetime, such as 90m [default: as the node is configured]
+    /// Lifetime, such as 90m, or `never` for a token that lasts until it is revoked, with the default scopes read, write
+    /// and delete [default: as the node is configured]
     #[arg(long)]
     ttl: Option<String>,
 
@@ -88,7 +95,12 @@ struct List {
 #[derive(Debug, Args)]
 struct Revoke {
     /// Id of the token; `kvs token list` lists them
-    id: IdPrefix,
+    #[arg(required_unless_present = "user")]
+    id: Option<IdPrefix>,
+
+    /// Revoke all tokens of this user, also those that are not listed
+    #[arg(long, conflicts_with = "id")]
+    user: Option<String>,
 
     #[command(flatten)]
     target: ChangeTarget,
@@ -117,26 +129,11 @@ impl Tokens {
                 if remote.json { output::json(&whoami) } else { print_whoami(&whoami) }
             }
             Action::List(List { user, remote }) => print_tokens(
-                &remote.client(environment).await?.tokens(user.as_deref()).await?,
+                &remote.client(environment).await?.full().tokens(user.as_deref()).await?,
                 &remote,
             ),
             Action::Revoke(revoke) => revoke.run(environment).await,
-            Action::RotateKey(RotateKey { revoke_old, target }) => {
-                let rotate = RotateKeys { revoke_old };
-                let rotate = async |client: &Client| client.rotate_keys(rotate).await;
-                let rotated = target.change(environment, rotate).await?;
-                if target.remote.json {
-                    return output::json(&rotated);
-                }
-                let older = if revoke_old {
-                    "are refused. Edges log in again by themselves, but those of release 0.2 need new invitations; to lock \
-                     one out, delete its user"
-                } else {
-                    "stay valid"
-                };
-                output::notice(format_args!("Existing tokens {older}. The id of the new key:"));
-                output::line(&rotated.kid)
-            }
+            Action::RotateKey(rotate) => rotate.run(environment).await,
         }
     }
 }
@@ -151,18 +148,30 @@ impl Create {
         let scopes = (!scopes.is_empty()).then_some(scopes);
         let client = target.client(environment).await?;
         let has_user = user.is_some();
-        let created = client.create_token(&NewToken { user, scopes, ttl }).await;
+        let is_lasting = ttl.as_deref() == Some("never");
+        let created = client.full().create_token(&NewToken { user, scopes, ttl }).await;
         let created = created.map_err(|error| {
-            let lacks_user = error.status() == Some(422) && !has_user;
-            let hint = if lacks_user { "; give --user NAME, or --root" } else { "" };
+            let hint = match error.status() {
+                Some(422) if is_lasting && error.to_string().contains(" ttl: ") => {
+                    "; `never` requires a node of release 0.5"
+                }
+                Some(403) if is_lasting => {
+                    "; --ttl never requires all scopes, or the admin socket on a node's machine"
+                }
+                Some(422) if !has_user => "; give --user NAME, or --root",
+                _ => "",
+            };
             Failure::from(error).map_reason(|text| text + hint)
         })?;
+        if let Some(notice) = useless(&created.about) {
+            output::notice(notice);
+        }
         if target.remote.json { output::json(&created) } else { output::line(&created.token) }
     }
 
     /// Selects the admin socket of a node unless an option names one: only it permits tokens for root.
     fn select_local_node(&mut self, environment: &Environment) -> CommandResult {
-        if self.target.remote.server.is_some() || self.target.remote.local.is_some() {
+        if self.target.remote.names_node() {
             return Ok(());
         }
         if config::existing(Path::new(DEFAULT_FILE)).is_some() {
@@ -175,18 +184,69 @@ impl Create {
     }
 }
 
+impl RotateKey {
+    async fn run(self, environment: &Environment) -> CommandResult {
+        let Self { revoke_old, target } = self;
+        let rotate = async |client: &Client| {
+            client.call_route(Method::POST, "api/keys", &RotateKeys { revoke_old }).await
+        };
+        let rotated: KeyRotation = target.change(environment, rotate).await?;
+        if target.remote.json {
+            return output::json(&rotated);
+        }
+        if let Some(ended) = rotated.lasting_tokens.filter(|ended| !ended.is_empty()) {
+            output::notice(format_args!(
+                "This has ended {} without an expiry. Give the applications of these users new ones: {}",
+                format::counted(ended.values().sum::<u64>(), "token"),
+                format::names(&ended.into_keys().collect::<Vec<_>>())
+            ));
+        }
+        let older = if revoke_old {
+            "are refused. Edges log in again by themselves, but those of release 0.2 need new invitations; to lock \
+             one out, delete its user"
+        } else {
+            "stay valid"
+        };
+        output::notice(format_args!("Existing tokens {older}. The id of the new key:"));
+        output::line(&rotated.kid)
+    }
+}
+
 impl Revoke {
     async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.target.client(environment).await?;
+        match &self.id {
+            Some(id) => self.revoke_one(&client, id).await,
+            None => self.revoke_all(&client, self.user.as_deref().unwrap_or_default()).await,
+        }
+    }
+
+    async fn revoke_all(&self, client: &Client, user: &str) -> CommandResult {
+        let result = client.revoke_tokens_of(user).await?;
+        self.target.acks.note_other_sites(client).await;
+        if !result.issued_for.is_empty() {
+            output::notice(format_args!(
+                "{user} has created tokens for other users, which stay valid: {}. If a token of {user} was stolen, \
+                 repeat this command for each of them.",
+                format::names(&result.issued_for)
+            ));
+        }
+        note_lagging_members(client).await;
+        if self.target.remote.json {
+            return output::json(&result);
+        }
+        let listed = format::counted(result.revoked.len(), "listed token");
+        output::report(format_args!("Revoked {listed} of {user}, and any that are not listed."))
+    }
+
+    async fn revoke_one(&self, client: &Client, id: &IdPrefix) -> CommandResult {
         let listed = client.tokens(None).await;
-        let (id, is_unlisted) = match self.id.uuid() {
+        let (id, is_unlisted) = match id.uuid() {
             Some(id) => (id, listed.is_ok_and(|tokens| tokens.iter().all(|token| token.id != id))),
-            None => {
-                (self.id.find(listed?.iter().map(|token| token.id)).map_err(Failure::new)?, false)
-            }
+            None => (id.find(listed?.iter().map(|token| token.id)).map_err(Failure::new)?, false),
         };
         client.revoke_token(id).await?;
-        self.target.acks.note_other_sites(&client).await;
+        self.target.acks.note_other_sites(client).await;
         // A mistyped id is revoked like any other.
         if is_unlisted {
             output::notice(format_args!(
@@ -194,6 +254,32 @@ impl Revoke {
             ));
         }
         Ok(())
+    }
+}
+
+/// Names the members that still accept some tokens of a user after their revocation. The release of one that cannot be reached
+/// may be unknown.
+async fn note_lagging_members(client: &Client) {
+    let members = client.members().await.map(|all| all.members).unwrap_or_default();
+    let older = members.into_iter().filter(|member| {
+        ["0.1.", "0.2.", "0.3.", "0.4."].iter().any(|old| member.version.starts_with(old))
+    });
+    let older: Vec<_> = older.map(|member| member.name).collect();
+    if !older.is_empty() {
+        output::notice(format_args!(
+            "Nodes before release 0.5 refuse only the listed tokens, until you upgrade them: {}",
+            format::names(&older)
+        ));
+    }
+    let Ok(Ok(status)) = timeout(STATUS_TIMEOUT, client.full().cluster()).await else { return };
+    let absent = status.peers.iter().filter(|peer| peer.is_joined() && !peer.reachable);
+    let absent: Vec<_> = absent.map(|peer| status.called(peer.id)).collect();
+    if !absent.is_empty() {
+        output::notice(format_args!(
+            "These members cannot be reached, and still accept the tokens: {}. Repeat this command once they are \
+             back, since tokens can be created there until then.",
+            format::names(&absent)
+        ));
     }
 }
 
@@ -208,8 +294,28 @@ fn print_whoami(whoami: &WhoAmI) -> CommandResult {
 }
 
 fn print_tokens(tokens: &[Token], remote: &Remote) -> CommandResult {
-    output::list(tokens, remote.json, ["ID", "USER", "SCOPES", "EXPIRES"], |token| {
-        let (user, scopes) = (format::or_dash(token.user.clone()), format::names(&token.scopes));
-        [format::id(token.id), user, scopes, format::time(token.expires)]
+    output::list(tokens, remote.json, ["ID", "USER", "SCOPES", "EXPIRES", "LAST USED"], |token| {
+        [
+            format::id(token.id),
+            format::or_dash(token.user.clone()),
+            format::names(token.effective_scopes.as_ref().unwrap_or(&token.scopes)),
+            if token.lasting { "never".to_owned() } else { format::time(token.expires) },
+            token.last_used.map_or_else(|| "not recorded".to_owned(), format::time),
+        ]
     })
+}
+
+/// Why a new token permits nothing. It is still created, since a script may grant its scopes next.
+fn useless(token: &Token) -> Option<&'static str> {
+    if token.scopes.is_empty() {
+        Some(
+            "This token has no scopes, so it will never permit anything. Give its user scopes first, or name \
+             them with --scope.",
+        )
+    } else {
+        token.effective_scopes.as_ref()?.is_empty().then_some(
+            "This token permits nothing until its user has one of its scopes. The groups of an identity \
+             provider do not count for it.",
+        )
+    }
 }

@@ -31,6 +31,13 @@ pub struct Ui {
 
 impl Ui {
     pub async fn run(self, environment: &Environment) -> CommandResult {
+        // The console could not advise to sign in again.
+        if self.remote.store_name(environment).is_some()
+            && let Err(error) = self.remote.client(environment).await?.whoami().await
+            && (error.status() == Some(401) || error.tls_fault().is_some())
+        {
+            return Err(error.into());
+        }
         let node = self.remote.console(environment).await?;
         let console = kvs_ui::Console::bind(self.port, node).await.map_err(|error| {
             Failure::new(format!("cannot listen on port {} of this machine: {error}", self.port))

@@ -134,7 +134,7 @@ function Frame({ identity, signOut }: { identity: Identity; signOut: () => void 
     document.title = [store?.name, place.path || section?.title, "KVS"].filter(Boolean).join(" – ");
   }, [store, place.path, section]);
   return (
-    <PageContext.Provider value={{ identity, notify }}>
+    <PageContext.Provider value={{ identity, store, notify }}>
       <header class="frame">
         <a class="brand" href={placeLink("keys")}>
           <img src="./icon.svg" alt="" width="22" height="22" /> KVS

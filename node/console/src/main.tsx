@@ -1,5 +1,7 @@
 import { render } from "preact";
 import { App } from "./app";
+import { LoginCode } from "./login_code";
+import { isForCommand } from "./openid";
 import "./style.css";
 
-render(<App />, document.body);
+render(isForCommand() ? <LoginCode /> : <App />, document.body);

@@ -53,6 +53,19 @@ const returned = () => new URLSearchParams(location.search);
 /** Whether an issuer has sent the browser back. */
 export const isReturning = () => returned().has("state") && sessionStorage.getItem(LEFT) !== null;
 
+/** Whether an issuer has sent the browser back for `kvs login`, which alone can use the code. */
+export const isForCommand = () => returned().get("state")?.startsWith("cli.") === true;
+
+/** The issuer's code or its refusal. They are removed from the address, which the browser would remember. */
+export function takeAnswer(): { code: string | null; refusal: string } {
+  const query = returned();
+  history.replaceState(null, "", redirectUri());
+  return { code: query.get("code"), refusal: refusalIn(query) };
+}
+
+const refusalIn = (query: URLSearchParams) =>
+  ["error", "error_description"].flatMap((name) => query.get(name) ?? []).join(": ");
+
 /** Changes the issuer's code into a token, and restores the address. */
 export async function comeBack(api: Api): Promise<string> {
   const left = JSON.parse(sessionStorage.getItem(LEFT) ?? "{}") as Partial<Left>;
@@ -61,7 +74,7 @@ export async function comeBack(api: Api): Promise<string> {
   history.replaceState(null, "", redirectUri() + (left.hash ?? ""));
   const code = query.get("code");
   if (query.get("state") !== left.state || code === null) {
-    const refusal = ["error", "error_description"].flatMap((name) => query.get(name) ?? []).join(": ");
+    const refusal = refusalIn(query);
     const reason = refusal === "" ? "The issuer's answer was for another tab." : `The issuer says: ${refusal}`;
     throw ApiError.own("Signing in did not work", reason);
   }

@@ -22,13 +22,14 @@ export function storeOf(fingerprint: string): Store {
 /** It is read again after each sign-in, since a forwarded port may lead to another store by then. */
 export function useStore(api: Api): Store | undefined {
   return useResource(`store for ${api.token}`, async (signal) => {
-    const { fingerprint } = await api.json<{ fingerprint: string }>("console/store.json", { signal });
-    return storeOf(fingerprint);
+    const found = await api.json<{ fingerprint: string; store_name?: string | null }>("console/store.json", { signal });
+    const generated = storeOf(found.fingerprint);
+    return { ...generated, name: found.store_name ?? generated.name };
   }).data;
 }
 
-export const StoreName = ({ store, server }: { store: Store; server: string }) => (
-  <span class="store" style={{ "--store": store.colour }} title={`The store at ${server}`}>
-    Store <strong>{store.name}</strong>
+export const StoreName = ({ store, server }: { store: Store | undefined; server: string }) => (
+  <span class="store" style={{ "--store": store?.colour }} title={`The store at ${server}`}>
+    Store <strong>{store?.name ?? server}</strong>
   </span>
 );

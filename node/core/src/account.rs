@@ -26,6 +26,7 @@
 //! format 4, the id stays revoked.
 
 mod directory;
+mod generation;
 mod path;
 mod record;
 mod root;
@@ -36,7 +37,11 @@ mod tests;
 use thiserror::Error;
 
 pub use self::directory::{Directory, Rights};
+#[doc(hidden)]
+pub use self::generation::Generation;
 pub use self::path::{AccountPath, Revocation, Revoked};
+#[doc(hidden)]
+pub use self::record::TokenDetails;
 pub use self::record::{
     AccountRecord, AccountRecordError, FORMAT, Group, GroupMembership, SigningKey, Token, User,
     decode, encode,

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::clock::UnixMillis;
-use crate::id::{TokenId, UserId};
+use crate::id::{GroupId, TokenId, UserId};
 use crate::scope::ScopeSet;
 
 /// Why a token is refused (401).
@@ -83,6 +83,17 @@ pub struct Claims {
     pub jti: TokenId,
 }
 
+/// [`Claims`] with those that releases up to 0.4 ignore.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AllClaims {
+    #[serde(flatten)]
+    pub claims: Claims,
+    /// Only tokens of `kvs login` have this claim: the groups that the issuer named at the sign-in.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub groups: Option<Vec<GroupId>>,
+}
+
 /// What the claims of a token are checked against.
 #[derive(Clone, Copy, Debug)]
 pub struct Expected<'a> {
@@ -146,6 +157,16 @@ impl Period {
 
 /// The shortest lifetime of a token, since claims have whole seconds.
 pub const MIN_LIFETIME: Duration = Duration::from_secs(1);
+
+/// The lifetime of a token that lasts until it is revoked. It has an end because earlier releases require one.
+#[doc(hidden)]
+pub const LASTING: Duration = Duration::from_hours(36_500 * 24);
+
+/// Whether a token with these dates, from its claims or its record, lasts until it is revoked.
+#[doc(hidden)]
+pub const fn is_lasting(issued_at: UnixSeconds, expires_at: UnixSeconds) -> bool {
+    expires_at.0.saturating_sub(issued_at.0) >= LASTING.as_secs()
+}
 
 /// The configured lifetimes of new tokens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,24 +4,27 @@
 //! The writer updates the view in memory before it acknowledges a write. So this node refuses a token as soon as the
 //! request that revokes it is answered, and other nodes as soon as they receive the revocation.
 
+mod expired;
 pub mod expiring;
 mod external;
 pub mod identities;
 pub mod jwt;
 mod keys;
 pub mod rate_limiter;
+mod recent_uses;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
 use kvs_client::ClusterFile;
-use kvs_core::account::{AccountPath, Directory, KeyId, Revoked, SigningKey, decode};
-use kvs_core::token::{Claims, Expected, Lifetimes, TokenError};
-use kvs_core::{Body, Key, TokenId, UnixMillis, Version, key};
+use kvs_core::account::{AccountPath, Directory, KeyId, Revoked, SigningKey, TokenDetails, decode};
+use kvs_core::token::{AllClaims, Claims, Expected, Lifetimes, TokenError, UnixSeconds};
+use kvs_core::{Body, GroupId, Key, TokenId, UnixMillis, Version, key};
 use kvs_storage::caller::AuthenticatedUser;
 use kvs_storage::clock::NodeClock;
 use kvs_storage::local;
@@ -30,8 +33,10 @@ use kvs_storage::writer::{CommitObserver, Outcome};
 use quick_cache::sync::Cache;
 use tokio::sync::watch;
 
+use self::expired::ExpiredCredentials;
 use self::expiring::ExpiringCredentials;
 pub(crate) use self::keys::ClusterKeys;
+use self::recent_uses::RecentUses;
 use crate::auth::jwt::{PublicKey, Unverified};
 
 /// The claim `iss` of the tokens that KVS issues.
@@ -82,7 +87,12 @@ pub struct Authenticator {
     /// The number of changes so far. A cached result is current as long as it does not change.
     generation: watch::Sender<u64>,
     cache: Cache<[u8; 32], CachedToken>,
+    /// The claim `groups` of each verified token that has it, and the end of that token. [`Claims`] cannot gain a field,
+    /// and a stream outlasts the entry of its token in the cache.
+    logins: RwLock<BTreeMap<TokenId, (Vec<GroupId>, UnixSeconds)>>,
     expiring: ExpiringCredentials,
+    expired: ExpiredCredentials,
+    pub(crate) recent_uses: RecentUses,
     /// Empty while the node waits for the cluster file.
     cluster_keys: OnceLock<RwLock<ClusterKeys>>,
     lifetimes: Lifetimes,
@@ -117,7 +127,10 @@ impl Authenticator {
             directory: RwLock::default(),
             generation: watch::Sender::new(0),
             cache: Cache::new(CACHED_TOKENS),
+            logins: RwLock::default(),
             expiring: ExpiringCredentials::default(),
+            expired: ExpiredCredentials::default(),
+            recent_uses: RecentUses::default(),
             cluster_keys: OnceLock::new(),
             lifetimes,
             drift,
@@ -243,9 +256,13 @@ impl Authenticator {
         now: UnixMillis,
     ) -> Result<Arc<AuthenticatedUser>, AuthError> {
         let generation = *self.generation.borrow();
-        let (kid, claims) = self.verify(token, now)?;
-        let user = self.user_of_token(kid, claims, now)?;
+        let user = self.verified_user(token, now)?;
         Ok(self.cache(hash(token), CachedToken::new(user, generation, None)))
+    }
+
+    fn verified_user(&self, token: &str, now: UnixMillis) -> Result<AuthenticatedUser, AuthError> {
+        let (kid, claims) = self.verify(token, now)?;
+        Ok(self.user_of_token(kid, claims, now)?)
     }
 
     fn cache(&self, hash: [u8; 32], token: CachedToken) -> Arc<AuthenticatedUser> {
@@ -277,11 +294,19 @@ impl Authenticator {
         now: UnixMillis,
     ) -> Result<AuthenticatedUser, TokenError> {
         claims.period().check(self.judged_at(&claims, now), self.drift)?;
+        let groups = self.login_groups(claims.jti).unwrap_or_default();
         let directory = self.directory();
-        let rights = directory.rights(&kid, &claims, now)?;
+        let rights = directory.rights_with_groups(&kid, &claims, &groups, now)?;
         let name = directory.user_by_id(rights.user, now).map(|user| user.name.clone());
         let name = name.ok_or(TokenError::User)?;
         Ok(AuthenticatedUser::new(name, rights, kid, claims))
+    }
+
+    /// The claim `groups` of a verified token. Only those of `kvs login` have it.
+    #[doc(hidden)]
+    pub fn login_groups(&self, token: TokenId) -> Option<Vec<GroupId>> {
+        let logins = self.logins.read().unwrap_or_else(PoisonError::into_inner);
+        logins.get(&token).map(|(groups, _)| groups.clone())
     }
 
     fn judged_at(&self, claims: &Claims, now: UnixMillis) -> UnixMillis {
@@ -307,10 +332,14 @@ impl Authenticator {
             let key = directory.signing_key(&kid, now).ok_or_else(unknown)?;
             PublicKey::ed25519(&key.public)
         };
-        let claims: Claims = token.verify(&key)?;
+        let AllClaims { claims, groups } = token.verify(&key)?;
         let audience = cluster_keys.cluster.to_string();
         let (now, drift) = (self.judged_at(&claims, now), self.drift);
         claims.check(&Expected { issuer: ISSUER, audience: &audience, now, drift })?;
+        if let Some(groups) = groups {
+            let mut logins = self.logins.write().unwrap_or_else(PoisonError::into_inner);
+            logins.insert(claims.jti, (groups, claims.exp));
+        }
         Ok((kid, claims))
     }
 
@@ -327,6 +356,8 @@ impl Authenticator {
     /// Removes expired revocations from memory.
     pub(crate) fn purge_expired(&self, now: UnixMillis) {
         self.directory.write().unwrap_or_else(PoisonError::into_inner).purge_expired(now);
+        let mut logins = self.logins.write().unwrap_or_else(PoisonError::into_inner);
+        logins.retain(|_, (_, end)| now < end.millis());
     }
 
     /// Seals the signing keys that were not sealed with every secret of the cluster, and returns them.
@@ -358,6 +389,11 @@ impl CommitObserver for Authenticator {
 /// Returns the key of a token in the cache.
 pub fn hash(token: &str) -> [u8; 32] {
     *blake3::hash(token.as_bytes()).as_bytes()
+}
+
+/// The time between two readings of a clock that may have been set back.
+pub(crate) fn apart(one: UnixMillis, other: UnixMillis) -> Duration {
+    Duration::from_millis(one.0.abs_diff(other.0))
 }
 
 /// Reads the records of accounts. Those that have expired are omitted, except for revocations, which are identified by
@@ -392,9 +428,15 @@ pub(crate) fn stored_directory(store: &dyn Read, now: UnixMillis) -> Result<Dire
 fn apply(directory: &mut Directory, path: &AccountPath, key: &Key, version: &Version) {
     let Body::Value(value) = &version.body else { return directory.remove(path) };
     let decoded = value.bytes().map_err(|error| error.to_string());
-    let decoded = decoded.and_then(|body| decode(key, &body).map_err(|error| error.to_string()));
-    match decoded {
-        Ok(record) => directory.put(version.timestamp, record),
+    let with_body = |body: bytes::Bytes| decode(key, &body).map(|record| (record, body));
+    match decoded.and_then(|body| with_body(body).map_err(|error| error.to_string())) {
+        Ok((record, body)) => {
+            directory.put(version.timestamp, record);
+            if let AccountPath::Token(id) = path {
+                let details = TokenDetails::decode(key, &body).unwrap_or_default();
+                directory.put_token_details(*id, details);
+            }
+        }
         Err(error) => {
             tracing::error!(error, "ignoring an account record that cannot be read");
             directory.remove(path);

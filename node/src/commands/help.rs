@@ -18,7 +18,13 @@ const GROUPS: [(&str, &[&str]); 9] = [
         &["schema", "history", "diff", "restore", "rollback", "retention", "conflicts", "erase"],
     ),
     ("Pass keys to programs", &["env", "render"]),
-    ("Control access", &["user", "group", "token", "chmod", "chown", "explain", "quota", "audit"]),
+    (
+        "Control access",
+        &[
+            "login", "logout", "user", "group", "token", "chmod", "chown", "explain", "quota",
+            "audit",
+        ],
+    ),
     ("Move and back up data", &["export", "import", "backup"]),
     ("Operate a cluster", &["cluster", "member", "site", "edge", "clock"]),
     ("Set up a machine", &["config", "systemd", "completions", "bench"]),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use kvs_cli::config::{SettingFlags, sources};
-use kvs_cli::{CommandResult, Failure, output, terminal};
+use kvs_cli::{CommandResult, Failure, output, question};
 use kvs_config::Settings;
 use kvs_core::Timestamp;
 use kvs_core::engine::{Cause, StartOver};
@@ -125,7 +125,7 @@ impl ResetIdentity {
         };
         let question =
             format!("{dir} will be emptied when the node starts, and {consequence}. Continue?");
-        terminal::confirm(self.yes, &question)?;
+        question::confirm_here(settings, self.yes, &question)?;
         local::start_over::schedule(store, &StartOver::new(Cause::NewIdentity, replicated_up_to))?;
         output::line(format_args!("{dir} will be a new, empty node at its next start"))?;
         if let Some(identity) = local::identity(store)? {

@@ -34,6 +34,8 @@ pub struct Environment {
     pub home: Option<PathBuf>,
     /// `KVS_SERVER`, the URL of the node for client commands.
     pub server: Option<String>,
+    /// `KVS_STORE`, the name of a store that `kvs login` has saved.
+    pub store: Option<String>,
     /// `KVS_TOKEN`.
     pub token: Option<String>,
     /// `KVS_TOKEN_FILE`, a file with the token.
@@ -78,6 +80,7 @@ impl Environment {
         let file = |name| named(name).map(|path| at_home(path.into(), home.as_deref()));
         Self {
             server: named("KVS_SERVER"),
+            store: named("KVS_STORE"),
             token: named("KVS_TOKEN"),
             token_file: file("KVS_TOKEN_FILE"),
             ca: file("KVS_CA"),

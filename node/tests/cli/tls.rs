@@ -22,7 +22,11 @@ type Change = fn(&mut CertificateParams);
 const BACKUP: &str = "s3://bucket/kvs-0123456789ab-20231114T221320000Z.tar.zst";
 
 /// Writes `NAME.pem` and `NAME.key` as `openssl req -x509` does: self-signed, and marked as an authority.
-fn self_signed(machine: &Machine, name: &str, change: Change) -> Issuer<'static, KeyPair> {
+pub(super) fn self_signed(
+    machine: &Machine,
+    name: &str,
+    change: Change,
+) -> Issuer<'static, KeyPair> {
     let mut params = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
     params.distinguished_name.push(DnType::CommonName, "127.0.0.1");
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);

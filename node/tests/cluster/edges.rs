@@ -19,6 +19,7 @@ mod rules;
 mod shared;
 mod sites;
 mod standby;
+mod tokens;
 mod updates;
 mod withdrawn;
 

@@ -1,4 +1,4 @@
-//! Warnings before the credentials of clients expire. `e2e/interop/year` lets every kind of credential reach its end.
+//! Warnings before and after the credentials of clients expire. `e2e/interop/year` lets every kind of credential reach its end.
 
 use kvs_client::Client;
 
@@ -79,6 +79,36 @@ async fn the_token_of_an_open_stream_is_reported_until_it_has_a_successor() {
     store.client("30d");
     follower.whoami().await.unwrap();
     assert!(!store.warns().await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_subscriber_that_keeps_its_expired_token_is_reported_although_it_has_a_successor() {
+    let store = Store::start().await;
+    let live = store.client("1h").live("shop").await.unwrap();
+    store.client("30d");
+    let mut offset = HOUR;
+    store.clock.pass(offset);
+    store.run("put shop/a 1");
+    let is_reported = async || {
+        offset += HOUR / 1_200;
+        store.clock.pass(offset);
+        !store.advice("credential-expired").await.is_empty()
+    };
+    wait::until("the node reports the subscriber", is_reported).await;
+    drop(live);
+    store.clock.pass(offset + 2 * DAY);
+    assert_eq!(store.advice("credential-expired").await, [""; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_list_of_tokens_shows_their_effective_scopes_and_their_last_use() {
+    let store = Store::start().await;
+    let (till, list) = (store.client("never"), || store.run("token list --user web"));
+    let listed = list();
+    let row: Vec<_> = listed.lines().last().unwrap().split_whitespace().skip(1).collect();
+    assert_eq!(row, ["web", "read", "never", "not", "recorded"]);
+    till.whoami().await.unwrap();
+    wait::until("the use is listed", async || !list().contains("not recorded")).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

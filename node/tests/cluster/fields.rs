@@ -295,6 +295,28 @@ async fn a_node_revokes_a_token_whose_record_it_lacks() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_use_that_is_recorded_after_a_revocation_elsewhere_does_not_undo_it() {
+    let mut pair = Pair::new().await;
+    let created = pair.run(0, &[r#"POST /api/tokens {"user":"root","ttl":"30d"}"#]).await;
+    let [token, id] = ["token", "id"].map(|name| created[name].as_str().unwrap());
+    let read = format!("GET /api/tokens/{id}");
+    pair.reunite().await;
+    pair.alone(0).await;
+    pair.run(0, &[&format!("DELETE /api/tokens/{id}")]).await;
+    pair.alone(1).await;
+    assert_eq!(pair.status(1, token, "GET /api/whoami").await, 200);
+    let is_recorded = async || pair.run(1, &[&read]).await["last_used"].is_u64();
+    wait::until("the use is recorded", is_recorded).await;
+
+    pair.reunite().await;
+    for at in 0..2 {
+        assert_eq!(pair.status(at, token, "GET /api/whoami").await, 401);
+        assert_eq!(pair.status(at, &pair.root, &read).await, 404);
+        assert_eq!(pair.conflicts(at, &pair.root).await, [Value::Null; 0]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn every_change_of_accounts_waits_for_its_acks() {
     let pair = Pair::new().await;
     let [_, token] = pair.token(0, "root").await;

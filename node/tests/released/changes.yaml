@@ -8,3 +8,4 @@
 "config.properties.limits.properties.streams_total.default: was 1000, is 20000": a node holds more watchers
 "config.properties.limits.default.blocking_queries: was 10000, is 20000": a node holds more watchers
 "config.properties.limits.properties.blocking_queries.default: was 10000, is 20000": a node holds more watchers
+'openapi.components.schemas.NewToken.properties.ttl.pattern: was "^[1-9][0-9]{0,3}(s|m|h|d)$", is "^([1-9][0-9]{0,3}(s|m|h|d)|never)$"': the word never is allowed, too

@@ -61,6 +61,7 @@ fn fault(duties: &Duties) -> Option<String> {
         ProblemCode::Waiting
         | ProblemCode::CutOff
         | ProblemCode::CredentialExpiring
+        | ProblemCode::CredentialExpired
         | ProblemCode::QuotaNearlyReached
         | ProblemCode::ShareUsedUp => false,
         // The mirror pauses while half of the nodes restart.
@@ -143,6 +144,7 @@ mod tests {
         for (problems, departure, expected) in [
             (json!([site, own("waiting", "warning"), own("draining", "note")]), None, None),
             (json!([own("credential-expiring", "warning")]), None, None),
+            (json!([own("credential-expired", "warning")]), None, None),
             (
                 json!([own("quota-nearly-reached", "warning"), own("share-used-up", "warning")]),
                 None,

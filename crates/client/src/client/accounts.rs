@@ -7,8 +7,9 @@ use reqwest::{Method, Url};
 use serde::de::DeserializeOwned;
 use uuid::Uuid;
 
+use super::node::FullClient;
 use super::{Client, add_parameter, with_json};
-use crate::full::GroupReference;
+use crate::full::{self, GroupReference};
 use crate::{
     ClientError, CreatedToken, ErrorCode, Explanation, Group, GroupMember, GroupPatch, NewAccount,
     NewToken, Page, RotateKeys, RotatedKeys, Token, TokenKey, User, UserPatch, WhoAmI,
@@ -142,15 +143,21 @@ impl Client {
 
     /// Lists all tokens, or those of one user.
     pub async fn tokens(&self, user: Option<&str>) -> Result<Vec<Token>, ClientError> {
-        let mut url = self.route("api/tokens");
-        add_parameter(&mut url, "user", user);
-        self.all_pages(url).await
+        self.all_pages(self.tokens_url(user)).await
     }
 
     /// Revokes a token.
     pub async fn revoke_token(&self, id: Uuid) -> Result<(), ClientError> {
         let request = self.request(Method::DELETE, self.account_url("tokens", &[&id.to_string()]));
         self.send(request).await.map(drop)
+    }
+
+    /// Revokes all tokens of a user, also those that the node has no record of.
+    pub async fn revoke_tokens_of(
+        &self,
+        user: &str,
+    ) -> Result<crate::full::RevokedTokens, ClientError> {
+        self.call(self.request(Method::DELETE, self.account_url("users", &[user, "tokens"]))).await
     }
 
     /// Lists the keys that sign tokens.
@@ -161,6 +168,12 @@ impl Client {
     /// Creates a new key that signs tokens. This requires all scopes.
     pub async fn rotate_keys(&self, rotate: RotateKeys) -> Result<RotatedKeys, ClientError> {
         self.call(with_json(self.request(Method::POST, self.route("api/keys")), &rotate)?).await
+    }
+
+    fn tokens_url(&self, user: Option<&str>) -> Url {
+        let mut url = self.route("api/tokens");
+        add_parameter(&mut url, "user", user);
+        url
     }
 
     fn account_url(&self, kind: &str, names: &[&str]) -> Url {
@@ -184,6 +197,18 @@ impl Client {
                 return Ok(items);
             }
         }
+    }
+}
+
+impl FullClient<'_> {
+    /// See [`Client::create_token`].
+    pub async fn create_token(self, token: &NewToken) -> Result<full::CreatedToken, ClientError> {
+        self.0.call(with_json(self.0.request(Method::POST, self.0.tokens_url(None)), token)?).await
+    }
+
+    /// See [`Client::tokens`].
+    pub async fn tokens(self, user: Option<&str>) -> Result<Vec<full::Token>, ClientError> {
+        self.0.all_pages(self.0.tokens_url(user)).await
     }
 }
 

@@ -100,6 +100,13 @@ impl Client {
         Ok(profile.and_then(|name| name.to_str().ok()).map(str::to_owned))
     }
 
+    /// Returns the node's setting `store_name`.
+    #[doc(hidden)]
+    pub async fn store_name(&self) -> Result<Option<String>, ClientError> {
+        let store: serde_json::Value = self.get_json(self.route("console/store.json")).await?;
+        Ok(store["store_name"].as_str().map(str::to_owned))
+    }
+
     /// Returns whether the node is ready for requests.
     pub async fn readyz(&self) -> Result<bool, ClientError> {
         let response = self.send_any(self.request(Method::GET, self.route("readyz"))).await?;

@@ -95,9 +95,10 @@ pub struct NewToken {
     /// The scopes of the token, which its user must have. Default: all scopes that both the user and the caller have.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scopes: Option<Vec<String>>,
-    /// The lifetime, such as `90m`. Default: as the node is configured.
+    /// The lifetime, such as `90m`. Default: as the node is configured. With `never`, the token lasts until it is revoked,
+    /// and its default scopes are `read`, `write` and `delete`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "openapi", schema(pattern = "^[1-9][0-9]{0,3}(s|m|h|d)$"))]
+    #[cfg_attr(feature = "openapi", schema(pattern = "^([1-9][0-9]{0,3}(s|m|h|d)|never)$"))]
     pub ttl: Option<String>,
 }
 
@@ -125,19 +126,30 @@ impl std::fmt::Debug for CreatedToken {
 pub struct Token {
     /// The id, with which the token can be revoked.
     pub id: Uuid,
-    /// The name of the user. Missing if the user was deleted.
+    /// The name of the user. Nodes before 0.5 also list the tokens of deleted users, without a name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
     /// The id of the user.
     pub user_id: Uuid,
     /// The scopes of the token. It permits only what its user may do too.
     pub scopes: Vec<String>,
+    /// What the token permits now: those of its scopes that its user has too, and none while the user is disabled. Nodes
+    /// before 0.5 omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub effective_scopes: Option<Vec<String>>,
     /// The id of the key that signed the token.
     pub kid: String,
     /// When the token was created, in Unix milliseconds.
     pub issued: u64,
     /// When the token expires, in Unix milliseconds.
     pub expires: u64,
+    /// Whether the token lasts until it is revoked. `expires` is then a century after its creation.
+    #[serde(default)]
+    pub lasting: bool,
+    /// When the token was last used, in Unix milliseconds, to within about a day. Missing if no use was recorded, which
+    /// does not prove that there was none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_used: Option<u64>,
 }
 
 /// A key that signs tokens.
@@ -168,6 +180,29 @@ pub struct RotatedKeys {
     pub kid: String,
     /// The ids of the revoked keys.
     pub revoked: Vec<String>,
+}
+
+/// The result of `POST /api/keys`, with the fields that later releases added.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = RotatedKeys))]
+pub struct KeyRotation {
+    /// The id of the new key. It is used once all members of the cluster have it.
+    pub kid: String,
+    /// The ids of the revoked keys.
+    pub revoked: Vec<String>,
+    /// For each user, how many tokens without an expiry were revoked. Nodes before release 0.5 omit this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lasting_tokens: Option<std::collections::BTreeMap<String, u64>>,
+}
+
+/// The result of `DELETE /api/users/{name}/tokens`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct RevokedTokens {
+    /// The ids of the tokens that the node had records of. All others of the user are revoked too.
+    pub revoked: Vec<Uuid>,
+    /// The other users for whom this user has created tokens. Those tokens stay valid.
+    pub issued_for: Vec<String>,
 }
 
 /// The caller of a request.
@@ -244,7 +279,7 @@ pub struct SignInIssuer {
     pub scopes: String,
 }
 
-/// The body of `POST /api/sign-in`: what a browser brings back from an issuer (RFC 7636).
+/// The fields of [`SignInRequest`] that all releases have.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
@@ -265,11 +300,36 @@ impl fmt::Debug for SignInCode {
     }
 }
 
+/// The body of `POST /api/sign-in`: what a browser brings back from an issuer (RFC 7636).
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = SignInCode))]
+#[serde(deny_unknown_fields)]
+pub struct SignInRequest {
+    /// The issuer.
+    pub issuer: String,
+    /// The code, which is valid once.
+    pub code: String,
+    /// The secret whose hash the browser sent to the issuer.
+    pub code_verifier: String,
+    /// The address to which the issuer sent the browser back.
+    pub redirect_uri: String,
+    /// Requests a token of this store, which lasts `login_ttl` and has the groups that the issuer names. A node that cannot
+    /// write returns the issuer's token all the same.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub login: bool,
+}
+
+impl fmt::Debug for SignInRequest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SignInRequest").field("issuer", &self.issuer).finish_non_exhaustive()
+    }
+}
+
 /// The response of `POST /api/sign-in`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SignedIn {
-    /// The token of the issuer, to send as `Authorization: Bearer TOKEN`.
+    /// The token of the issuer, or with `login` one of this store, to send as `Authorization: Bearer TOKEN`.
     pub token: String,
 }
 

@@ -3,12 +3,20 @@
 use super::names::names;
 
 macro_rules! codes {
-    ($($code:ident = $name:literal, $severity:ident, $stops:ident;)*) => {
+    (
+        $($code:ident = $name:literal, $severity:ident, $stops:ident;)*
+        ---
+        $($later:ident = $later_name:literal, $later_severity:ident, $later_stops:ident;)*
+    ) => {
         names! {
             /// What is wrong with a node. Problems of the same severity are listed in this order.
             ProblemCode { $($code = $name,)* }
+            later { $($later = $later_name,)* }
         }
 
+        codes!(@properties $($code, $severity, $stops;)* $($later, $later_severity, $later_stops;)*);
+    };
+    (@properties $($code:ident, $severity:ident, $stops:ident;)*) => {
         impl ProblemCode {
             /// The severity that nodes of this release report.
             pub const fn severity(self) -> Severity {
@@ -23,7 +31,8 @@ macro_rules! codes {
     };
 }
 
-// Each line has the name in the API, which never changes, the severity, and what the problem stops.
+// Each line has the name in the API, which never changes, the severity, and what the problem stops. New codes go
+// below the dashes, since the length of `ALL` is released.
 codes! {
     Twin = "twin", Critical, Writes;
     TwinElsewhere = "twin-elsewhere", Warning, Nothing;
@@ -99,6 +108,8 @@ codes! {
     QuotaNearlyReached = "quota-nearly-reached", Warning, Nothing;
     ShareUsedUp = "share-used-up", Warning, Nothing;
     OpenFilesShort = "open-files-short", Warning, Nothing;
+    ---
+    CredentialExpired = "credential-expired", Warning, Nothing;
 }
 
 names! {

@@ -345,3 +345,33 @@ pub struct BackupStatus {
     pub made: u64,
     pub failed: u64,
 }
+
+/// The fields of [`full::Token`] that all releases have.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Token {
+    pub id: Uuid,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    pub user_id: Uuid,
+    pub scopes: Vec<String>,
+    pub kid: String,
+    pub issued: u64,
+    pub expires: u64,
+}
+
+/// The fields of [`full::CreatedToken`] that all releases have.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct CreatedToken {
+    pub token: String,
+    #[serde(flatten)]
+    pub about: Token,
+}
+
+impl std::fmt::Debug for CreatedToken {
+    /// Omits the token.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("CreatedToken").field("about", &self.about).finish_non_exhaustive()
+    }
+}

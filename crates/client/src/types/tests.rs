@@ -369,7 +369,7 @@ fn each_code_has_its_own_name_and_other_names_are_unknown() {
     for kind in ["urn:kvs:problem:new", "urn:other:problem:internal", crate::UNAVAILABLE, ""] {
         assert_eq!(code_of(kind), ErrorCode::Unknown, "{kind}");
     }
-    for code in full::ProblemCode::ALL {
+    for &code in full::ProblemCode::KNOWN {
         assert_eq!(full::ProblemCode::from_name(code.name()), code);
     }
 }

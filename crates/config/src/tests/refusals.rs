@@ -180,7 +180,7 @@ fn an_issuer_says_who_it_is_for_whom_and_for_which_names_it_can_vouch() {
     check("oidc: {a: b}", "oidc: this takes a list of mappings, such as [{name: value}]");
     check(
         &format!("oidc: [{{{good}}}, {{{good}}}]"),
-        "oidc: https://a.example is refused: it is a duplicate",
+        "oidc: https://a.example is refused: it is a duplicate; each entry of an issuer needs its own audience and prefix",
     );
     check(
         &format!("oidc: [{{{good}, client_secret_env: A}}]"),
@@ -349,5 +349,36 @@ fn links_need_a_site_and_an_address_with_a_port() {
     ] {
         let message = refused(file, &[], &[]);
         assert!(message.contains(reason), "{message}");
+    }
+}
+
+#[test]
+fn a_repeated_issuer_needs_its_own_audience_and_prefix() {
+    let file = |second: &str| {
+        let first = "audience: kvs, prefix: 'a:', client_id: kvs";
+        format!(
+            "oidc: [{{issuer: 'https://a.example', {first}}}, {{issuer: 'https://a.example', {second}}}]"
+        )
+    };
+    let accepted = layered(&file("audience: plan, prefix: 'b:'"), &[], &[]).unwrap();
+    assert_eq!(accepted.settings.oidc.len(), 2);
+    for (second, reason) in [
+        ("audience: kvs, prefix: 'b:'", "its own audience and prefix"),
+        ("audience: plan, prefix: 'a:'", "its own audience and prefix"),
+        ("audience: plan, prefix: 'b:', client_id: plan", "only one of its entries"),
+    ] {
+        assert!(refused(&file(second), &[], &[]).contains(reason), "{second}");
+    }
+}
+
+#[test]
+fn the_name_of_a_store_can_be_that_of_a_folder() {
+    let file = |name: &str| format!("store_name: '{name}'");
+    for name in ["prod", "Shop-17_eu.1", &"a".repeat(63)] {
+        let settings = layered(&file(name), &[], &[]).unwrap().settings;
+        assert_eq!(settings.store_name.as_deref(), Some(name));
+    }
+    for name in ["..", "-a", "a/b", "a b", &"a".repeat(64)] {
+        assert!(refused(&file(name), &[], &[]).contains("is not a name"), "{name}");
     }
 }

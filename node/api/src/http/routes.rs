@@ -441,6 +441,13 @@ pub static ROUTES: &[Route] = &[
     Route::delete("revoke_token", "/api/tokens/{token}", Endpoint::Name(&tokens::revoke))
         .access(Access::Accounts(Right::RevokeTokens))
         .describe(tokens::describe_revoke),
+    Route::delete(
+        "revoke_user_tokens",
+        "/api/users/{name}/tokens",
+        Endpoint::Name(&tokens::revoke_all),
+    )
+    .access(Access::Accounts(Right::RevokeTokens))
+    .describe(tokens::describe_revoke_all),
     Route::get("list_token_keys", "/api/keys", Endpoint::Plain(&tokens::list_keys))
         .access(Access::Accounts(Right::ReadTokens))
         .describe(tokens::describe_list_keys),
@@ -455,6 +462,9 @@ pub static ROUTES: &[Route] = &[
         .access(Access::Public)
         .body(BodyRule::Value)
         .describe(sign_in::describe_exchange),
+    Route::delete("sign_out", "/api/sign-in", Endpoint::Plain(&sign_in::end))
+        .access(Access::Authenticated)
+        .describe(sign_in::describe_end),
     Route::post("parse_file", "/api/import", Endpoint::Plain(&import::parse))
         .access(WRITE)
         .body(BodyRule::File)

@@ -17,7 +17,7 @@ use super::plan::Plan;
 use super::reporter::Reporter;
 use super::state::governing;
 use super::target::name_below;
-use crate::difference::Reveal;
+use crate::difference::{Extent, Reveal};
 use crate::format::shell_word;
 
 /// The requests for metadata that are under way at a time.
@@ -151,6 +151,7 @@ pub(super) async fn masked_plan<'a>(
     client: &Client,
     plan: &Plan<'a>,
     reveal: Reveal,
+    extent: Extent,
 ) -> Vec<KeyChange<'a>> {
     let masking = stream::iter(&plan.changes).enumerate().map(|(at, change)| async move {
         // A longer plan is refused, and is not worth a request for each key.
@@ -159,7 +160,7 @@ pub(super) async fn masked_plan<'a>(
         let reveal =
             if is_hidden { Reveal::Nothing } else { by_mode(client, change.key, reveal).await };
         let values = [change.before.map(|item| &item.value), change.after];
-        let mut shown = KeyChange::new(plan.prefix(), change.key, values, reveal);
+        let mut shown = KeyChange::with_extent(plan.prefix(), change.key, values, reveal, extent);
         shown.reverts_drift = plan.state.drifted_keys.contains(change.key);
         let mut reversed = plan.state.report.reversed.iter();
         shown.reverses = reversed.find(|it| holds::has_key(it, change.key)).map(Reversed);

@@ -8,7 +8,7 @@ use serde::{Serialize, Serializer};
 
 use super::holds;
 use super::target::name_below;
-use crate::difference::{self, Difference, Reveal};
+use crate::difference::{self, Difference, Extent, Reveal};
 use crate::{CommandResult, output};
 
 /// Secrets are hidden on a terminal too, since people paste plans into reviews and chats.
@@ -59,7 +59,7 @@ pub(crate) struct KeyChange<'a> {
     prefix: &'a str,
     key: &'a str,
     action: ChangeAction,
-    /// The beginning of a new value.
+    /// A new value, or its beginning.
     #[serde(skip_serializing_if = "Option::is_none")]
     value: Option<String>,
     #[serde(flatten)]
@@ -86,18 +86,30 @@ impl<'a> KeyChange<'a> {
     pub(crate) fn new(
         prefix: &'a str,
         key: &'a str,
+        values: [Option<&Value>; 2],
+        reveal: Reveal,
+    ) -> Self {
+        Self::with_extent(prefix, key, values, reveal, Extent::Short)
+    }
+
+    pub(super) fn with_extent(
+        prefix: &'a str,
+        key: &'a str,
         [before, after]: [Option<&Value>; 2],
         reveal: Reveal,
+        extent: Extent,
     ) -> Self {
         let action = match (before, after) {
             (None, _) => ChangeAction::Create,
             (_, None) => ChangeAction::Delete,
             _ => ChangeAction::Change,
         };
-        let value =
-            after.filter(|_| before.is_none()).map(|value| difference::summary(key, value, reveal));
-        let difference =
-            before.zip(after).map(|(old, new)| difference::between(key, old, new, reveal));
+        let value = after
+            .filter(|_| before.is_none())
+            .map(|value| difference::added(key, value, reveal, extent));
+        let difference = before
+            .zip(after)
+            .map(|(old, new)| difference::compare(key, [old, new], reveal, extent));
         Self { prefix, key, action, value, difference, reverts_drift: false, reverses: None }
     }
 
@@ -123,7 +135,7 @@ impl<'a> KeyChange<'a> {
             (None, ChangeAction::Change) => {
                 vec!["(the node has not returned both values)".to_owned()]
             }
-            (None, _) => self.value.iter().cloned().collect(),
+            (None, _) => self.value.iter().flat_map(|it| it.split('\n')).map(Into::into).collect(),
         };
         let mut lines = entry(self.action, &name(self.prefix, self.key), details);
         lines.extend(self.reverts_drift.then(|| {

@@ -13,7 +13,7 @@ use super::interruption::Interruption;
 use super::plan::Plan;
 use super::progress::with_heartbeat;
 use super::reporter::Reporter;
-use super::script::{DEPLOYMENT, PREFIX, ScriptCheck};
+use super::script::{CheckedStore, DEPLOYMENT, PREFIX, ScriptCheck};
 use super::target::{Stage, Target};
 use super::verdict::{Limits, MIN_AGE};
 use crate::Failure;
@@ -52,13 +52,14 @@ fn parse_command(text: &str) -> Result<String, &'static str> {
 }
 
 impl CheckOptions {
-    pub(super) fn script(&self) -> Result<Option<ScriptCheck>, Failure> {
+    pub(super) fn script(&self, store: CheckedStore) -> Result<Option<ScriptCheck>, Failure> {
         let Some(text) = &self.check else { return Ok(None) };
         if self.check_timeout.as_millis() == 0 {
             return Err(Failure::usage("--check-timeout must be longer than 0s"));
         }
         Ok(Some(ScriptCheck {
             script: Script::new("--check", text, &[PREFIX, DEPLOYMENT])?,
+            store,
             period: self.period.unwrap_or_default().into(),
             interval: self.check_interval.into(),
             timeout: self.check_timeout,

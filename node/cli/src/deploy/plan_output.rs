@@ -12,7 +12,7 @@ use super::changes::{KeyChange, Totals, entry, name};
 use super::markdown;
 use super::plan::{Plan, RetentionChange};
 use super::target::Mode;
-use crate::difference::{self, Difference, Reveal};
+use crate::difference::{self, Difference, Extent, Reveal};
 use crate::{CommandResult, output};
 
 #[derive(Debug, Serialize)]
@@ -63,13 +63,15 @@ pub(super) async fn print(
     plans: &[Plan<'_>],
     reveal: Reveal,
     form: Form,
+    extent: Extent,
 ) -> CommandResult {
     let is_json = form == Form::Json;
     let mut totals = Totals::default();
     // Stages with the same lines share them.
     let mut groups: Vec<(Vec<&str>, Vec<String>)> = Vec::new();
     for plan in plans.iter().filter(|plan| !plan.is_empty()) {
-        let (keys, settings) = (masked_plan(client, plan, reveal).await, settings(plan, reveal));
+        let keys = masked_plan(client, plan, reveal, extent).await;
+        let settings = settings(plan, reveal, extent);
         for change in &keys {
             totals.add(change.action());
         }
@@ -90,7 +92,7 @@ pub(super) async fn print(
         }
     }
     if form == Form::Markdown {
-        return output::line(markdown::plan(&totals.sentence(), &groups));
+        return output::line(markdown::plan(&totals.sentence(), &groups, extent));
     }
     for (prefixes, lines) in groups {
         output::report(format_args!("{}\n{}", escaped(&prefixes.join(", ")), lines.join("\n")))?;
@@ -98,13 +100,13 @@ pub(super) async fn print(
     totals.print(is_json)
 }
 
-fn settings<'a>(plan: &Plan<'a>, reveal: Reveal) -> Vec<Setting<'a>> {
+fn settings<'a>(plan: &Plan<'a>, reveal: Reveal, extent: Extent) -> Vec<Setting<'a>> {
     let prefix = plan.prefix();
     let schemas = plan.schemas.iter().map(|change| {
         let value = |schema: &RawValue| Value::Json(schema.to_owned());
-        let difference = change
-            .before
-            .map(|old| difference::between("", &value(old), &value(change.after), reveal));
+        let difference = change.before.map(|old| {
+            difference::compare("", [&value(old), &value(change.after)], reveal, extent)
+        });
         Setting::Schema { prefix, pattern: change.pattern, difference }
     });
     let modes =

@@ -16,7 +16,7 @@ use super::target::parse_prefix;
 use super::writer::Writer;
 use super::{git, lookup, status};
 use crate::remote::Remote;
-use crate::{CommandResult, Failure, format, output, terminal};
+use crate::{CommandResult, Failure, format, output, question};
 
 /// List, inspect and undo deployments.
 ///
@@ -268,7 +268,7 @@ impl Release {
         .await?;
         let question =
             format!("The next apply to {} then accepts any commit. Release it?", escaped(prefix));
-        terminal::confirm(self.yes, &question)?;
+        question::confirm(&client, self.yes, &question).await?;
         let last = client.release_prefix(prefix).await?;
         if self.remote.json {
             return output::report_json(&last);

@@ -13,7 +13,7 @@ use super::{access, lookup, older_nodes, outlook, refusals, review};
 use crate::difference::Reveal;
 use crate::fault::Fault;
 use crate::format::shell_word;
-use crate::{CommandResult, Failure, output, terminal};
+use crate::{CommandResult, Failure, output, question};
 
 #[derive(Debug)]
 pub(crate) struct Revert<'a> {
@@ -153,7 +153,7 @@ impl Revert<'_> {
                 "{sites}, where the present values stay until it is reached again"
             ));
         }
-        terminal::confirm(self.yes, question)?;
+        question::confirm(client, self.yes, question).await?;
         let written = self.writer.deploy(prefix, &request).await.map_err(Fault::from)?;
         self.writer.report(prefix, &Event::written(&written));
         if written.held {

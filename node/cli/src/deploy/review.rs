@@ -235,7 +235,7 @@ impl<'a> Review<'a> {
         (left < needed).then(|| {
             format!(
                 "the token expires in {}, and the deliveries and checks may take {}, so a failure could not be undone; \
-                 shorten --timeout, or use `kvs token create --ttl` for a token that lasts longer",
+                 shorten --timeout, or get a token that lasts longer from `kvs login` or `kvs token create --ttl`",
                 format::duration(left.as_secs()),
                 format::duration(needed.as_secs())
             )

@@ -20,7 +20,7 @@ pub(super) trait Supervisor {
     fn refusal(reasons: Fault) -> Self::Stop;
 
     /// Has the last word about plans that the safeguards have accepted.
-    fn confirm(&self, plans: &[Plan<'_>]) -> Result<(), Self::Stop>;
+    async fn confirm(&self, plans: &[Plan<'_>]) -> Result<(), Self::Stop>;
 
     /// Runs the rollout, and decides what interrupts it.
     async fn watch(
@@ -51,7 +51,7 @@ impl Run<'_> {
         supervisor.inspect(plans).await?;
         let reasons = review.reasons(plans, check.zip(Some(writer.options.timeout.into()))).await?;
         super::review::refuse(reasons, "Nothing was changed.").map_err(S::refusal)?;
-        supervisor.confirm(plans)?;
+        supervisor.confirm(plans).await?;
         let rollout = async |interruption| {
             Box::pin(Rollout { writer, plans, message, commit, check, interruption }.run()).await
         };

@@ -6,23 +6,61 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use kvs_client::full::Deployment;
+use kvs_system::config::Environment;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::interruption::Interruption;
 use crate::process::{Children, Script, Tree};
+use crate::remote::Remote;
 
 pub(super) const PREFIX: &str = "KVS_PREFIX";
 pub(super) const DEPLOYMENT: &str = "KVS_DEPLOYMENT";
+/// The variables that take precedence over `KVS_STORE`.
+const OF_OTHER_STORES: [&str; 4] = ["KVS_SERVER", "KVS_TOKEN", "KVS_TOKEN_FILE", "KVS_CERT"];
 /// The time between SIGTERM and SIGKILL. A CI system that cancels a job leaves only seconds for the undo after it.
 const KILL_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct ScriptCheck {
     pub(super) script: Script,
+    pub(super) store: CheckedStore,
     pub(super) period: Duration,
     pub(super) interval: Duration,
     pub(super) timeout: kvs_config::Duration,
+}
+
+/// The commands of a script must not test a saved store other than the one that was written to.
+#[derive(Debug)]
+pub(super) enum CheckedStore {
+    /// The argument of `--store`.
+    Named(String),
+    /// The apply has ignored `KVS_STORE`.
+    NotSaved,
+    Inherited,
+}
+
+impl CheckedStore {
+    pub(super) fn of(remote: &Remote, environment: &Environment) -> Self {
+        match &remote.store {
+            Some(name) => Self::Named(name.clone()),
+            None if remote.overrules_store(environment) => Self::NotSaved,
+            None => Self::Inherited,
+        }
+    }
+
+    fn pass_to(&self, command: &mut Command) {
+        match self {
+            Self::Named(name) => {
+                command.env("KVS_STORE", name);
+                for name in OF_OTHER_STORES {
+                    command.env_remove(name);
+                }
+            }
+            Self::NotSaved => _ = command.env_remove("KVS_STORE"),
+            Self::Inherited => {}
+        }
+    }
 }
 
 impl ScriptCheck {
@@ -60,6 +98,7 @@ impl ScriptCheck {
         let variables = BTreeMap::from(variables.map(|(name, value)| (name.to_owned(), value)));
         let mut command = self.script.command(&variables);
         command.stdin(Stdio::null());
+        self.store.pass_to(&mut command);
         let forwarded = forward_output(&mut command).map_err(|error| self.unstarted(&error))?;
         let mut tree = Tree::spawn(&mut command, false).map_err(|error| self.unstarted(&error))?;
         // It holds the pipe open.

@@ -91,7 +91,7 @@ impl SourceOptions {
         if skips_secrets {
             manifest.skip_secrets();
             reporter.notice(
-                "the keys below `secrets` are left out, so the apply may also change those",
+                "the keys below `secrets` are left out with their modes and groups, so the apply may also change those",
             );
         }
         if deploys {

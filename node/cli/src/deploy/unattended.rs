@@ -224,7 +224,7 @@ impl Supervisor for Permission {
         Outcome::Refused(reasons.message(Audience::Resource))
     }
 
-    fn confirm(&self, _: &[Plan<'_>]) -> Result<(), Outcome> {
+    async fn confirm(&self, _: &[Plan<'_>]) -> Result<(), Outcome> {
         Ok(())
     }
 

@@ -2,7 +2,7 @@
 
 use kvs_system::text::escaped;
 
-use super::HIDDEN;
+use super::{Extent, HIDDEN};
 
 /// The most characters of a text that is not cut, and of the part that differs.
 const WIDTH: usize = 80;
@@ -10,9 +10,14 @@ const WIDTH: usize = 80;
 const CONTEXT: usize = 20;
 
 /// Shortens and escapes the old and the new side of a change.
-pub(super) fn of_sides(sides: [Option<String>; 2], are_hidden: bool) -> [Option<String>; 2] {
+pub(super) fn of_sides(
+    sides: [Option<String>; 2],
+    are_hidden: bool,
+    extent: Extent,
+) -> [Option<String>; 2] {
     match sides {
         _ if are_hidden => sides.map(|side| side.map(|_| HIDDEN.to_owned())),
+        _ if extent == Extent::Full => sides.map(|side| side.map(|it| escaped(&it).to_string())),
         [Some(old), Some(new)] => around_difference(&old, &new).map(Some),
         _ => sides.map(|side| side.as_deref().map(start)),
     }

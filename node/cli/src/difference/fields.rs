@@ -130,9 +130,9 @@ impl Comparison {
                     self.nodes(&path, old.map(|(_, node)| node), new.map(|(_, node)| node), reveal);
                 }
             }
-            _ => self.difference.add(|| {
+            _ => self.add(|extent| {
                 let sides = [old.map(|node| node.show(reveal)), new.map(|node| node.show(reveal))];
-                let [old, new] = excerpts::of_sides(sides, false);
+                let [old, new] = excerpts::of_sides(sides, false, extent);
                 Change::Field { path: path.to_owned(), old, new }
             }),
         }

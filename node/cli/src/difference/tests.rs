@@ -113,7 +113,9 @@ fn secrets_are_hidden_wherever_they_are() {
         for reveal in [Reveal::All, Reveal::ExceptSecrets, Reveal::Nothing] {
             let shown =
                 others.iter().map(|other| between(key, &value, other, reveal).lines().concat());
-            for shown in shown.chain([summary(key, &value, reveal)]) {
+            let full = |other| compare(key, [&value, other], reveal, Extent::Full).lines().concat();
+            let new = [summary(key, &value, reveal), added(key, &value, reveal, Extent::Full)];
+            for shown in shown.chain(others.iter().map(full)).chain(new) {
                 assert_eq!(shown.contains("s3cr3t"), reveal == Reveal::All, "{shown}");
             }
         }

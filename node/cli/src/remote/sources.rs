@@ -1,5 +1,5 @@
-//! Where a command finds what its options omit: variables, files, and the Secret of a `KvsUser`. Each connection gets the
-//! present content of the files.
+//! Where a command finds what its options omit: variables, files, a saved store, and the Secret of a `KvsUser`. Each
+//! connection gets the present content of the files.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, OnceLock, PoisonError};
@@ -9,8 +9,9 @@ use kvs_client::{Secret, Setting, SettingsError};
 use kvs_system::config::Environment;
 use reqwest::Url;
 
+use super::saved::{self, SavedStore};
 use super::{Address, Remote, UNIX};
-use crate::failure::Failure;
+use crate::failure::{Failure, SAVED_STORE};
 use crate::local_nodes::{self, LocalNodes};
 use crate::output;
 
@@ -21,6 +22,8 @@ type Lazy<T> = Mutex<Option<Setting<T>>>;
 pub(super) struct Sources {
     /// Decided once: a command must not change to the store of the Secret while its local node restarts.
     secret: OnceLock<Option<Secret>>,
+    /// With the advice for a rejected token. Its address is read once.
+    saved: OnceLock<(SavedStore, &'static str)>,
     servers: Lazy<Vec<Url>>,
     token: Lazy<String>,
     authorities: Lazy<Trust>,
@@ -44,7 +47,47 @@ impl Remote {
     }
 
     pub(super) fn server<'a>(&'a self, environment: &'a Environment) -> Option<&'a str> {
-        self.server.as_deref().or(environment.server.as_deref())
+        self.server.as_deref().or_else(|| self.variables(environment)?.server.as_deref())
+    }
+
+    /// The name of the saved store that the command uses. `KVS_STORE` yields to every other choice of a node or of
+    /// credentials.
+    pub(crate) fn store_name<'a>(&'a self, environment: &'a Environment) -> Option<&'a str> {
+        let Environment { server, token, token_file, cert, .. } = environment;
+        let texts = [&self.server, &self.token, server, token];
+        let paths = [&self.local, &self.token_file, &self.cert, token_file, cert];
+        let yields =
+            texts.into_iter().any(Option::is_some) || paths.into_iter().any(Option::is_some);
+        if yields || self.store.is_some() {
+            self.store.as_deref()
+        } else {
+            saved::variable(environment)
+        }
+    }
+
+    /// Whether `KVS_STORE` names a saved store, but has yielded.
+    pub(crate) fn overrules_store(&self, environment: &Environment) -> bool {
+        let is_saved = |name: &str| SavedStore::open(name, environment).is_ok();
+        self.store_name(environment).is_none() && environment.store.as_deref().is_some_and(is_saved)
+    }
+
+    pub(super) fn saved_store(
+        &self,
+        environment: &Environment,
+    ) -> Result<Option<&SavedStore>, Failure> {
+        let Some(name) = self.store_name(environment) else { return Ok(None) };
+        if let Some((store, _)) = self.sources.saved.get() {
+            return Ok(Some(store));
+        }
+        let store = SavedStore::open(name, environment)?;
+        SAVED_STORE.get_or_init(|| name.to_owned());
+        let advice: &'static str = format!("run `kvs login {name}` to sign in again").leak();
+        Ok(Some(&self.sources.saved.get_or_init(|| (store, advice)).0))
+    }
+
+    /// The variables for nodes and credentials, which a saved store replaces.
+    fn variables<'a>(&self, environment: &'a Environment) -> Option<&'a Environment> {
+        self.store_name(environment).is_none().then_some(environment)
     }
 
     /// The addresses in the Secret, if the command uses that.
@@ -64,11 +107,14 @@ impl Remote {
 
     /// Whether requests have neither a token, from any source, nor a client certificate.
     pub(crate) fn is_anonymous(&self, environment: &Environment) -> bool {
-        matches!(self.read_token(environment), Ok(None)) && self.cert_file(environment).is_none()
+        matches!(self.token(environment), Ok(None)) && self.cert_file(environment).is_none()
     }
 
     pub(super) fn token(&self, environment: &Environment) -> Result<Option<String>, Failure> {
-        Ok(self.read_token(environment)?)
+        match self.saved_store(environment)? {
+            Some(store) => store.token(),
+            None => Ok(self.read_token(environment)?),
+        }
     }
 
     /// The file of the token, if that has no text yet.
@@ -80,6 +126,9 @@ impl Remote {
 
     /// What to do if a node rejects the last result of [`Self::token`].
     pub(super) fn token_advice(&self) -> Option<&'static str> {
+        if let Some((_, advice)) = self.sources.saved.get() {
+            return Some(*advice);
+        }
         self.sources.token.lock().unwrap_or_else(PoisonError::into_inner).as_ref()?.advice()
     }
 
@@ -103,7 +152,8 @@ impl Remote {
             Some(servers) => servers.split(',').any(|server| server.trim().starts_with(UNIX)),
             None => local_nodes::is_in_pod() || !LocalNodes::find(environment).choices().is_empty(),
         };
-        let find = || Some(Secret::from_env()).filter(|secret| secret.exists() && !is_local());
+        let is_saved = self.store_name(environment).is_some();
+        let find = || Some(Secret::from_env()).filter(|it| !is_saved && it.exists() && !is_local());
         self.sources.secret.get_or_init(find).as_ref()
     }
 
@@ -123,18 +173,19 @@ impl Remote {
         environment: &'a Environment,
     ) -> (Option<&'a str>, Option<&'a Path>) {
         match (self.token.as_deref(), self.token_file.as_deref()) {
-            _ if self.local.is_some() => (None, None),
+            _ if self.local.is_some() || self.store.is_some() => (None, None),
             (None, None) => (environment.token.as_deref(), environment.token_file.as_deref()),
             given => given,
         }
     }
 
     fn ca_file<'a>(&'a self, environment: &'a Environment) -> Option<&'a Path> {
-        self.ca.as_deref().or(environment.ca.as_deref())
+        let saved = || self.saved_store(environment).ok()??.ca_file();
+        self.ca.as_deref().or_else(saved).or_else(|| self.variables(environment)?.ca.as_deref())
     }
 
     fn cert_file<'a>(&'a self, environment: &'a Environment) -> Option<&'a Path> {
-        self.cert.as_deref().or(environment.cert.as_deref())
+        self.cert.as_deref().or_else(|| self.variables(environment)?.cert.as_deref())
     }
 }
 

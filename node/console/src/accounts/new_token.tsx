@@ -68,12 +68,12 @@ function TokenDialog({ own, user: first, forOthers, onDone, onClose }: Props) {
       onClose={onClose}
     >
       {forOthers && <AccountField kind="user" name={user} onChange={setUser} optional={own !== undefined} />}
-      <Field label="Lifetime" help="Such as 90m, 8h or 30d. Empty: as the node is configured.">
+      <Field label="Lifetime" help="Such as 90m or 30d, or never for an application. Empty: as the node is configured.">
         <input
           value={ttl}
           onInput={(event) => setTtl(event.currentTarget.value.trim())}
-          pattern="[1-9][0-9]{0,3}(s|m|h|d)"
-          title="A number with s, m, h or d, such as 90m"
+          pattern="[1-9][0-9]{0,3}(s|m|h|d)|never"
+          title="A number with s, m, h or d, such as 90m, or never"
           autocomplete="off"
         />
       </Field>
@@ -99,8 +99,16 @@ function ShownOnce({ created, onClose }: { created: CreatedToken; onClose: () =>
         Copy the new token now: it is not shown again
       </h2>
       <p>
-        For <Name>{created.user ?? ""}</Name>. It expires <Time at={created.expires} />.
+        For <Name>{created.user ?? ""}</Name>.{" "}
+        {created.lasting ? (
+          "It lasts until it is revoked."
+        ) : (
+          <>
+            It expires <Time at={created.expires} />.
+          </>
+        )}
       </p>
+      {created.effective_scopes?.length === 0 && <p>It permits nothing now, since it shares no scope with its user.</p>}
       <pre tabIndex={0}>{created.token}</pre>
       <div class="row">
         <Copy text={created.token} label="Copy the token" />

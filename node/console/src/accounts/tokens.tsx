@@ -12,6 +12,8 @@ import { OperationCommand, OperationDialog } from "./operation_parts";
 import { listTokens, revokeToken } from "./operations";
 import { ScopeWords } from "./scope_words";
 
+const expiry = (token: Token) => (token.lasting ? null : token.expires);
+
 export function TokensPage({ user }: { user: string | null }) {
   const { identity } = usePage();
   const [revoked, setRevoked] = useState<Token>();
@@ -28,13 +30,16 @@ export function TokensPage({ user }: { user: string | null }) {
         {token.id === identity.who?.token && <span class="badge good">this session</span>}
       </td>
       <td data-label="Scopes">
-        <ScopeWords scopes={token.scopes} />
+        <ScopeWords scopes={token.effective_scopes ?? token.scopes} />
       </td>
       <td data-label="Created">
         <Time at={token.issued} />
       </td>
       <td data-label="Expires">
-        <Time at={token.expires} />
+        <Time at={expiry(token)} />
+      </td>
+      <td data-label="Last used">
+        {typeof token.last_used === "number" ? <Time at={token.last_used} /> : <span class="soft">not recorded</span>}
       </td>
       <td data-label="ID">
         <code title={token.id}>{token.id.slice(0, 8)}</code>
@@ -64,7 +69,7 @@ export function TokensPage({ user }: { user: string | null }) {
       <PagedTable
         label="Tokens"
         pages={pages}
-        head={["User", "Scopes", "Created", "Expires", "ID", ...(canRevoke ? ["Revoke"] : [])]}
+        head={["User", "Scopes", "Created", "Expires", "Last used", "ID", ...(canRevoke ? ["Revoke"] : [])]}
         row={row}
         empty={<Empty>There are no valid tokens.</Empty>}
       />
@@ -86,7 +91,7 @@ function Revoke({ token, ...props }: { token: Token; onDone: () => void; onClose
     >
       {typeof token.user === "string" && (
         <p class="account-name">
-          Token of <Name>{token.user}</Name>, which expires <Time at={token.expires} />.
+          Token of <Name>{token.user}</Name>. Expires: <Time at={expiry(token)} />.
         </p>
       )}
       <p>

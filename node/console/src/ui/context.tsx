@@ -2,9 +2,12 @@
 import { createContext } from "preact";
 import { useContext } from "preact/hooks";
 import type { Identity } from "../identity";
+import type { Store } from "../store";
 
 export interface Page {
   identity: Identity;
+  /** It is unknown until the node has answered. */
+  store: Store | undefined;
   /** Shows a sentence for some seconds, and has screen readers say it. */
   notify: (message: string) => void;
 }

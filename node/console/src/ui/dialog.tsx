@@ -1,6 +1,8 @@
 // A question or form in front of the page. The browser keeps the focus within it, and Escape closes it.
 import type { ComponentChildren } from "preact";
 import { useEffect, useId, useLayoutEffect, useRef } from "preact/hooks";
+import { StoreName } from "../store";
+import { usePage } from "./context";
 import { Failure } from "./parts";
 import type { Action } from "./resource";
 
@@ -19,6 +21,7 @@ interface Props {
 export function Dialog({ title, onClose, submit, action, disabled, danger, wide, children }: Props) {
   const dialog = useRef<HTMLDialogElement>(null);
   const id = useId();
+  const { identity, store } = usePage();
   useEffect(() => dialog.current?.showModal(), []);
   // The cleanup of `useEffect` runs a frame late, and would take the focus from a field that has got it meanwhile.
   useLayoutEffect(() => {
@@ -44,6 +47,7 @@ export function Dialog({ title, onClose, submit, action, disabled, danger, wide,
         <div class="content">{children}</div>
         <Failure error={action?.error} />
         <footer>
+          {submit !== undefined && <StoreName store={store} server={identity.server} />}
           <button type="button" onClick={onClose}>
             {submit === undefined ? "Close" : "Cancel"}
           </button>

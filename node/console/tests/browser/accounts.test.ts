@@ -35,6 +35,7 @@ test("a user is created, gets a token that is shown once, and is disabled", asyn
     .click();
   const token = page.getByText(/^ey[\w-]+\.[\w-]+\.[\w-]+$/);
   await token.waitFor();
+  await page.getByRole("row", { name: /ann.*Read all keys.*not recorded/ }).waitFor();
   const headers = { authorization: `Bearer ${await token.textContent()}` };
   const who = await (await fetch(`${node.url}/api/whoami`, { headers })).json();
   expect([who.user, who.scopes]).toEqual(["ann", ["read"]]);

@@ -1,5 +1,5 @@
 // The ways to sign in, and where credentials are.
-import { spawn } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -82,21 +82,26 @@ test("an edit survives a token that expires meanwhile", async () => {
   await close(page);
 });
 
+/** Takes the place of the desktop's program, and notes what it would open. */
+function withDesktop(own: TestNode) {
+  const file = join(own.folder, "opened");
+  mkdirSync(join(own.folder, "bin"), { recursive: true });
+  writeFileSync(join(own.folder, "bin/xdg-open"), `#!/bin/sh\nprintf %s "$1" >'${file}'\n`, { mode: 0o755 });
+  const environment = { ...environmentOf(own), PATH: `${join(own.folder, "bin")}:${process.env.PATH}` };
+  return { environment, opened: () => (existsSync(file) ? readFileSync(file, "utf8") : "") };
+}
+
 test("kvs ui opens a browser that is signed in", async () => {
-  // Takes the place of the desktop's program, and notes what it would open.
-  const opened = join(node.folder, "opened");
-  mkdirSync(join(node.folder, "bin"), { recursive: true });
-  writeFileSync(join(node.folder, "bin/xdg-open"), `#!/bin/sh\nprintf %s "$1" >'${opened}'\n`, { mode: 0o755 });
-  const environment = { ...environmentOf(node), PATH: `${join(node.folder, "bin")}:${process.env.PATH}` };
+  const { environment, opened } = withDesktop(node);
   const command = spawn(PROGRAM, ["ui"], { env: environment });
   let output = "";
   command.stdout.on("data", (data: Buffer) => {
     output += data;
   });
   try {
-    await expect.poll(() => existsSync(opened) && readFileSync(opened, "utf8")).toMatch(/kvs-ui-.*\.html/);
+    await expect.poll(opened).toMatch(/kvs-ui-.*\.html/);
     const page = await open(node, "", { token: "" });
-    await page.goto(`file://${readFileSync(opened, "utf8")}`);
+    await page.goto(`file://${opened()}`);
     await isSignedIn(page);
     await page.getByText("Owner of the node").waitFor();
     const printed = /is at (\S+)\n.*: (\S+)\n/;
@@ -139,7 +144,8 @@ test("behind kvs ui, commands name the node, also if it authenticates nobody", a
   }
 });
 
-test("people sign in at their issuer", async () => {
+/** Runs a test with a node whose console is registered at an issuer, where `corp:ann` can read. */
+async function withIssuer(run: (own: TestNode) => Promise<void>) {
   const server = createServer();
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   const issuer = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
@@ -155,19 +161,56 @@ test("people sign in at their issuer", async () => {
   try {
     own.kvs("put", "shop/tea", "1");
     own.kvs("user", "create", "corp:ann", "--scope", "read");
-    const page = await open(own, "#/keys/shop", { token: "" });
-    await page.getByRole("button", { name: /Sign in with 127/ }).click();
-    await page.locator("input[name=login]").fill("ann");
-    await page.locator("input[name=password]").fill("any");
-    await page.getByRole("button", { name: /sign-in/i }).click();
-    await page.getByRole("button", { name: /continue/i }).click();
-    await isSignedIn(page);
-    await page.getByText("corp:ann").waitFor();
-    expect(page.url()).toBe(`${own.url}/console/#/keys/shop`);
-    await close(page);
+    await run(own);
   } finally {
     server.closeAllConnections();
     server.close();
     await own.stop();
   }
-});
+}
+
+async function signInAsAnn(page: Page) {
+  await page.locator("input[name=login]").fill("ann");
+  await page.locator("input[name=password]").fill("any");
+  await page.getByRole("button", { name: /sign-in/i }).click();
+  await page.getByRole("button", { name: /continue/i }).click();
+}
+
+test("people sign in at their issuer", () =>
+  withIssuer(async (own) => {
+    const page = await open(own, "#/keys/shop", { token: "" });
+    await page.getByRole("button", { name: /Sign in with 127/ }).click();
+    await signInAsAnn(page);
+    await isSignedIn(page);
+    await page.getByText("corp:ann").waitFor();
+    expect(page.url()).toBe(`${own.url}/console/#/keys/shop`);
+    await close(page);
+  }));
+
+test("kvs login opens the issuer, and takes the code that the console shows", () =>
+  withIssuer(async (own) => {
+    const { environment, opened } = withDesktop(own);
+    // A laptop, which knows nothing of the node.
+    const env = { ...environment, HOME: join(own.folder, "laptop"), KVS_SERVER: "" };
+    const command = spawn(PROGRAM, ["login", own.url, "--name", "prod"], { env });
+    try {
+      await expect.poll(opened).toMatch(/state=cli\..*S256$/);
+      const page = await open(own, "", { token: "" });
+      await page.goto(opened());
+      await signInAsAnn(page);
+      await page.getByText("that you have started yourself").waitFor();
+      await page.getByRole("button", { name: "Copy" }).waitFor();
+      const code = await page.locator(".login-code").innerText();
+      expect(page.url()).toBe(`${own.url}/console/`);
+      await close(page);
+      command.stdin.end(`${code}\n`);
+      await expect.poll(() => command.exitCode).toBe(0);
+      const kvs = (...words: string[]) => execFileSync(PROGRAM, words, { env, encoding: "utf8" }).trim();
+      expect(kvs("get", "shop/tea", "--store", "prod")).toBe("1");
+      expect(own.kvs("token", "list")).toContain("corp:ann");
+      kvs("logout", "prod");
+      expect(own.kvs("token", "list")).not.toContain("corp:ann");
+    } finally {
+      command.kill("SIGINT");
+    }
+  }));

@@ -31,6 +31,15 @@ test("all nodes and users of a store see one name, and another store has another
   expect(await nameAt(other, other.token)).not.toBe(name);
 });
 
+test("the name that the owner has chosen is in the header and beside the button that confirms a change", async () => {
+  const node = await start({ store_name: "prod" });
+  expect(await nameAt(node, node.token)).toBe("prod");
+  const page = await open(node, "#/keys", { token: node.token });
+  await page.getByRole("button", { name: "New key" }).first().click();
+  await expect.poll(() => page.locator("dialog footer .store").textContent()).toBe("Store prod");
+  await close(page);
+});
+
 test("a fingerprint keeps its name from release to release", () => {
   const names = ["00000000", "eb3f9a01", "ffffffff"].map((fingerprint) => storeOf(fingerprint).name);
   expect(names).toEqual(["blue-badger-0000", "teal-otter-3f9a", "violet-whale-ffff"]);

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    AccountPath, AccountRecord, Group, KeyId, Name, Revocation, Revoked, SigningKey, Token, User,
+    AccountPath, AccountRecord, Generation, Group, KeyId, Name, Revocation, Revoked, SigningKey,
+    Token, TokenDetails, User,
 };
 use crate::clock::{Timestamp, UnixMillis};
 use crate::id::{GroupId, TokenId, UserId};
 use crate::scope::ScopeSet;
-use crate::token::{Claims, TokenError};
+use crate::token::{Claims, TokenError, UnixSeconds, is_lasting};
 
 /// All accounts that a node knows: the current version of each record, in any order of arrival.
 ///
@@ -21,6 +22,8 @@ pub struct Directory {
     groups: BTreeMap<Name, Group>,
     members: BTreeSet<(UserId, GroupId)>,
     tokens: BTreeMap<TokenId, Token>,
+    /// Only for tokens that have any.
+    details: BTreeMap<TokenId, TokenDetails>,
     keys: BTreeMap<KeyId, (Timestamp, SigningKey)>,
     revoked: BTreeMap<Revoked, UnixMillis>,
 }
@@ -59,6 +62,19 @@ impl Directory {
         }
     }
 
+    /// Adds the further members of a token's record, after [`Self::put`].
+    #[doc(hidden)]
+    pub fn put_token_details(&mut self, token: TokenId, details: TokenDetails) {
+        if details != TokenDetails::default() {
+            self.details.insert(token, details);
+        }
+    }
+
+    #[doc(hidden)]
+    pub fn token_details(&self, token: TokenId) -> TokenDetails {
+        self.details.get(&token).cloned().unwrap_or_default()
+    }
+
     /// Removes a record that is now absent. A revocation stays: it is in the key, which a tombstone
     /// has too.
     pub fn remove(&mut self, path: &AccountPath) {
@@ -76,6 +92,7 @@ impl Directory {
             }
             AccountPath::Token(token) => {
                 self.tokens.remove(token);
+                self.details.remove(token);
             }
             AccountPath::SigningKey(kid) => {
                 self.keys.remove(kid);
@@ -92,6 +109,7 @@ impl Directory {
     /// Drops expired tokens, and revocations that no longer matter.
     pub fn purge_expired(&mut self, now: UnixMillis) {
         self.tokens.retain(|_, token| now < token.expires_at.millis());
+        self.details.retain(|token, _| self.tokens.contains_key(token));
         self.revoked.retain(|what, until| {
             Revocation { what: what.clone(), until: *until }.is_in_force(now)
         });
@@ -101,6 +119,23 @@ impl Directory {
         let in_force =
             |until: &UnixMillis| Revocation { what: what.clone(), until: *until }.is_in_force(now);
         self.revoked.get(what).is_some_and(in_force)
+    }
+
+    /// The generation of the valid tokens of a user.
+    #[doc(hidden)]
+    pub fn generation(&self, user: UserId) -> Generation {
+        let marker = |generation: Generation| Revoked::Token(generation.marker(user));
+        match self.revoked.range(marker(Generation::FIRST)..=marker(Generation::LAST)).next_back() {
+            Some((Revoked::Token(latest), _)) => Generation::of(*latest),
+            _ => Generation::FIRST,
+        }
+    }
+
+    /// Whether a token of this user was revoked, alone or with all others.
+    #[doc(hidden)]
+    pub fn is_token_revoked(&self, user: UserId, token: TokenId, now: UnixMillis) -> bool {
+        self.is_revoked(&Revoked::Token(token), now)
+            || Generation::of_token(token) < self.generation(user)
     }
 
     /// The user of that name, also if disabled. A deleted user is not found, even if a concurrent
@@ -139,7 +174,7 @@ impl Directory {
     /// A token that has not expired and is not revoked. Its record can arrive after its revocation.
     pub fn token(&self, token: TokenId, now: UnixMillis) -> Option<&Token> {
         let found = self.tokens.get(&token).filter(|token| now < token.expires_at.millis());
-        found.filter(|_| !self.is_revoked(&Revoked::Token(token), now))
+        found.filter(|found| !self.is_token_revoked(found.user, token, now))
     }
 
     /// Every signing key that is not revoked, oldest first.
@@ -160,9 +195,48 @@ impl Directory {
         self.users.is_empty() && !self.revoked.keys().any(deleted)
     }
 
-    /// Every token that [`Self::token`] finds.
+    /// Every token that [`Self::token`] finds, unless its user is deleted or its key is revoked.
     pub fn tokens(&self, now: UnixMillis) -> impl Iterator<Item = &Token> {
-        self.tokens.keys().filter_map(move |id| self.token(*id, now))
+        self.tokens.keys().filter_map(move |id| self.valid_token(*id, now))
+    }
+
+    /// One of [`Self::tokens`].
+    #[doc(hidden)]
+    pub fn valid_token(&self, id: TokenId, now: UnixMillis) -> Option<&Token> {
+        self.token(id, now).filter(|token| {
+            self.user_by_id(token.user, now).is_some()
+                && !self.is_revoked(&Revoked::Key(token.kid.clone()), now)
+        })
+    }
+
+    /// The tokens with a recorded use, valid or not, and its time.
+    #[doc(hidden)]
+    pub fn last_uses(&self) -> impl Iterator<Item = (&Token, UnixSeconds)> {
+        self.details.iter().filter_map(|(id, of)| self.tokens.get(id).zip(of.last_used))
+    }
+
+    /// The scopes that a request with this token has now.
+    #[doc(hidden)]
+    pub fn effective_scopes(&self, token: &Token, now: UnixMillis) -> ScopeSet {
+        let groups = self.token_details(token.id).groups.unwrap_or_default();
+        let user = self.user_by_id(token.user, now).filter(|user| !user.disabled);
+        let held = user.map_or(ScopeSet::EMPTY, |user| self.rights_of(user, &groups).scopes);
+        token.scopes.intersection(&held)
+    }
+
+    /// The records of a user's tokens, also of earlier generations, which releases up to 0.4 accept.
+    #[doc(hidden)]
+    pub fn token_records(&self, user: UserId) -> impl Iterator<Item = &Token> {
+        self.tokens.values().filter(move |token| token.user == user)
+    }
+
+    /// The tokens that last until they are revoked, with their users.
+    #[doc(hidden)]
+    pub fn lasting_tokens(&self, now: UnixMillis) -> impl Iterator<Item = (&User, &Token)> {
+        self.tokens(now)
+            .filter(|token| is_lasting(token.issued_at, token.expires_at))
+            .filter(move |token| self.signing_key(&token.kid, now).is_some())
+            .filter_map(move |token| Some((self.user_by_id(token.user, now)?, token)))
     }
 
     /// The signing key, unless it is revoked.
@@ -199,16 +273,40 @@ impl Directory {
         claims: &Claims,
         now: UnixMillis,
     ) -> Result<Rights, TokenError> {
-        let revoked = [Revoked::Token(claims.jti), Revoked::Key(kid.clone())];
-        if revoked.iter().any(|what| self.is_revoked(what, now)) {
+        self.rights_with_groups(kid, claims, &[], now)
+    }
+
+    /// As [`Self::rights`], for a token with the claim `groups`.
+    #[doc(hidden)]
+    pub fn rights_with_groups(
+        &self,
+        kid: &KeyId,
+        claims: &Claims,
+        groups: &[GroupId],
+        now: UnixMillis,
+    ) -> Result<Rights, TokenError> {
+        if self.is_token_revoked(claims.sub, claims.jti, now)
+            || self.is_revoked(&Revoked::Key(kid.clone()), now)
+        {
             return Err(TokenError::Revoked);
         }
         let user = self.user_by_id(claims.sub, now).filter(|user| !user.disabled);
         let user = user.ok_or(TokenError::User)?;
-        Ok(Rights {
-            user: user.id,
-            groups: self.groups_of(user.id).map(|group| group.id).collect(),
-            scopes: claims.scopes.intersection(&self.scopes_of(user)),
-        })
+        let rights = self.rights_of(user, groups);
+        Ok(Rights { scopes: claims.scopes.intersection(&rights.scopes), ..rights })
+    }
+
+    /// All rights of a user whom an issuer counts among the members of `further` groups. Deleted groups are ignored.
+    #[doc(hidden)]
+    pub fn rights_of(&self, user: &User, further: &[GroupId]) -> Rights {
+        let mut rights = Rights { user: user.id, groups: Vec::new(), scopes: user.scopes.clone() };
+        let further = further.iter().filter_map(|id| self.group_by_id(*id));
+        for group in self.groups_of(user.id).chain(further) {
+            if !rights.groups.contains(&group.id) {
+                rights.groups.push(group.id);
+                rights.scopes = rights.scopes.union(&group.scopes);
+            }
+        }
+        rights
     }
 }

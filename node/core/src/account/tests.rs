@@ -400,3 +400,35 @@ proptest! {
         }
     }
 }
+
+proptest! {
+    /// The clocks of the revocations are arbitrary, and so is the order in which they arrive.
+    #[test]
+    fn only_tokens_whose_issuer_knew_the_last_revocation_of_their_user_are_valid(
+        clocks in prop::collection::vec(0..1_u64 << 47, 1..5),
+        random: [u8; 16],
+        is_reversed: bool,
+    ) {
+        let random = uuid::Builder::from_random_bytes(random).into_uuid();
+        let (mut issuer, mut tokens, mut revocations) = (Directory::default(), vec![], vec![]);
+        for clock in clocks {
+            tokens.push(issuer.generation(user(1)).token_id(random));
+            let revocation = issuer.generation(user(1)).next(UnixMillis(clock)).revocation(user(1));
+            issuer.put(Timestamp::MIN, AccountRecord::Revocation(revocation.clone()));
+            revocations.push(revocation);
+        }
+        let (mut other, new) = (Directory::default(), issuer.generation(user(1)).token_id(random));
+        if is_reversed {
+            revocations.reverse();
+        }
+        for revocation in revocations {
+            let (key, body) = encode(&AccountRecord::Revocation(revocation)).unwrap();
+            other.put(Timestamp::MIN, decode(&key, &body).unwrap());
+            prop_assert!(!other.is_token_revoked(user(1), new, NOW));
+        }
+        for token in tokens {
+            prop_assert!(other.is_token_revoked(user(1), token, NOW));
+            prop_assert!(!other.is_token_revoked(user(2), token, NOW));
+        }
+    }
+}

@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
-use kvs_core::account::{Directory, KeyId, Rights};
+use kvs_core::account::{Directory, KeyId, Rights, User};
 use kvs_core::token::{Claims, TokenError, UnixSeconds};
-use kvs_core::{TokenId, UnixMillis};
+use kvs_core::{GroupId, TokenId, UnixMillis, UserId};
 use kvs_storage::caller::{AuthenticatedUser, ExternalIdentity};
 use uuid::Uuid;
 
@@ -40,13 +40,27 @@ impl Authenticator {
         cached.unwrap_or_else(|| self.authenticate_external(hash, external.clone(), None, now))
     }
 
+    /// The IDs of the user and of the issuer's groups, for the token of a sign-in.
+    #[doc(hidden)]
+    pub fn ids_of(
+        &self,
+        external: &ExternalIdentity,
+        now: UnixMillis,
+    ) -> Result<(UserId, Vec<GroupId>), TokenError> {
+        accounts_of(external, &self.directory(), now).map(|(user, groups)| (user.id, groups))
+    }
+
     pub(super) fn external_user(
         &self,
         external: Arc<ExternalIdentity>,
         now: UnixMillis,
     ) -> Result<AuthenticatedUser, TokenError> {
         external.period.check(now, self.drift)?;
-        let rights = rights_of(&external, &self.directory(), now)?;
+        let rights = {
+            let directory = self.directory();
+            let (user, groups) = accounts_of(&external, &directory, now)?;
+            directory.rights_of(user, &groups)
+        };
         let claims = claims_of(&external, &rights, now);
         let name = external.user.clone();
         let user = AuthenticatedUser::new(name, rights, KeyId::none(), claims);
@@ -54,23 +68,16 @@ impl Authenticator {
     }
 }
 
-fn rights_of(
+/// The user of an identity, and those of the issuer's groups that exist here.
+fn accounts_of<'d>(
     external: &ExternalIdentity,
-    directory: &Directory,
+    directory: &'d Directory,
     now: UnixMillis,
-) -> Result<Rights, TokenError> {
+) -> Result<(&'d User, Vec<GroupId>), TokenError> {
     let user = directory.user(&external.user, now).filter(|user| !user.disabled);
     let user = user.ok_or_else(|| TokenError::Unmapped(external.user.to_string()))?;
-    let named = external.groups.iter().filter_map(|name| directory.group(name));
-    let mut groups: Vec<_> = directory.groups_of(user.id).map(|group| group.id).collect();
-    let mut scopes = directory.scopes_of(user);
-    for group in named {
-        if !groups.contains(&group.id) {
-            groups.push(group.id);
-            scopes = scopes.union(&group.scopes);
-        }
-    }
-    Ok(Rights { user: user.id, groups, scopes })
+    let groups = external.groups.iter().filter_map(|name| directory.group(name));
+    Ok((user, groups.map(|group| group.id).collect()))
 }
 
 /// Returns the claims of a KVS token with the same rights and lifetime.

@@ -1,8 +1,8 @@
 //! Authenticates users with tokens of external issuers: OpenID Connect providers and Kubernetes.
 //!
-//! A token is checked by the issuer whose exact name it has. The issuer's keys come from where the configuration says,
-//! or from its own host. A token cannot influence this: nothing in its header but `kid` is used, and no request follows
-//! a redirect.
+//! A token is checked by the issuer whose exact name it has. Of several entries for that issuer, only the first one with an
+//! audience of the token counts. The issuer's keys come from where the configuration says, or from its own host. A token
+//! cannot influence this: nothing in its header but `kid` is used, and no request follows a redirect.
 
 mod claims;
 mod discovery;
@@ -15,6 +15,7 @@ mod review;
 mod self_check;
 mod sign_in;
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -89,7 +90,8 @@ impl Identities {
 
     /// The names of the issuers whose keys could not be fetched lately.
     pub fn failing(&self) -> impl Iterator<Item = &str> {
-        self.issuers.iter().filter(|issuer| issuer.is_failing()).map(|issuer| issuer.name.as_str())
+        let failing = self.issuers.iter().filter(|issuer| issuer.is_failing());
+        failing.map(|issuer| issuer.name.as_str()).collect::<BTreeSet<_>>().into_iter()
     }
 
     /// The issuers where people can sign in now.
@@ -107,7 +109,7 @@ impl Identities {
         let issuer = self.sign_ins.iter().find(|sign_in| sign_in.issuer == code.issuer);
         let issuer = issuer.ok_or_else(|| TokenError::Issuer(code.issuer.clone()))?;
         self.token_for(issuer, code, now).await.inspect_err(|error| {
-            tracing::warn!(issuer = issuer.issuer, %error, "a sign-in to the web console failed");
+            tracing::warn!(issuer = issuer.issuer, %error, "a sign-in failed");
         })
     }
 
@@ -148,7 +150,10 @@ impl Identities {
     ) -> Result<Authenticated, ExternalAuthError> {
         let unverified = Unverified::parse(token)?;
         let name = unverified.issuer()?;
-        let Some(issuer) = self.issuers.iter().find(|issuer| issuer.name == name) else {
+        let entries = || self.issuers.iter().filter(|issuer| issuer.name == name);
+        let addressed = entries().find(|issuer| unverified.has_audience(&issuer.audience));
+        // Without one, the first entry reports what is wrong with the token.
+        let Some(issuer) = addressed.or_else(|| entries().next()) else {
             return Err(TokenError::Issuer(name).into());
         };
         issuer.authenticate(token, unverified, now, self.drift).await

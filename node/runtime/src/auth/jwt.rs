@@ -13,7 +13,7 @@ use jsonwebtoken::jwk::KeyAlgorithm;
 use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey, crypto};
 use kvs_core::UnixMillis;
 use kvs_core::account::KeyId;
-use kvs_core::token::{Claims, TokenError, UnixSeconds};
+use kvs_core::token::{TokenError, UnixSeconds};
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
@@ -100,6 +100,14 @@ impl<'a> Unverified<'a> {
         read(&self.claims).ok().map(|Audience { aud }| aud)
     }
 
+    /// Whether the token names this audience. Only to select who checks it.
+    pub(crate) fn has_audience(&self, audience: &str) -> bool {
+        read(&self.claims).is_ok_and(|claims: serde_json::Value| match &claims["aud"] {
+            serde_json::Value::Array(several) => several.iter().any(|one| one == audience),
+            one => one == audience,
+        })
+    }
+
     /// When the token was issued and when it expires. Only for warnings about a token that this node sends itself.
     pub(crate) fn lifetime(&self) -> Option<(UnixMillis, UnixMillis)> {
         read(&self.claims).ok().map(|Lifetime { iat, exp }| (iat.millis(), exp.millis()))
@@ -137,7 +145,11 @@ impl fmt::Debug for Unverified<'_> {
 }
 
 /// Signs a token with an Ed25519 key; nothing if the key is none.
-pub(crate) fn sign(claims: &Claims, kid: &KeyId, key: &EncodingKey) -> Option<String> {
+pub(crate) fn sign(
+    claims: &impl serde::Serialize,
+    kid: &KeyId,
+    key: &EncodingKey,
+) -> Option<String> {
     // Not with `jsonwebtoken::encode`, which writes `typ` first: secret scanners look for how our tokens begin.
     let header = format!(r#"{{"alg":"EdDSA","typ":"JWT","kid":"{kid}"}}"#);
     let claims = serde_json::to_vec(claims).ok()?;

@@ -7,7 +7,7 @@ use jsonwebtoken::EncodingKey;
 use kvs_client::ClusterFile;
 use kvs_core::UnixMillis;
 use kvs_core::account::{KeyId, SigningKey};
-use kvs_core::token::Claims;
+use serde::Serialize;
 use uuid::Uuid;
 
 use crate::auth::jwt;
@@ -49,7 +49,7 @@ impl ClusterKeys {
     }
 
     /// Signs a token. Returns `None` if no secret opens the private key.
-    pub(crate) fn sign(&self, key: &SigningKey, claims: &Claims) -> Option<String> {
+    pub(crate) fn sign(&self, key: &SigningKey, claims: &impl Serialize) -> Option<String> {
         let seed = self.seed(key)?;
         let pair = Ed25519KeyPair::from_seed_unchecked(&seed).ok()?;
         // A record whose keys do not match would create tokens that no node accepts.

@@ -26,6 +26,8 @@ pub struct Findings {
     pub edges: Vec<String>,
     /// The name that the store has as an edge.
     pub own_edge: Option<String>,
+    /// The tokens that last until they are revoked: the name of the user, and the id.
+    pub lasting_tokens: Vec<(String, Uuid)>,
     /// A restore deletes them unless the cluster file is that of the backup.
     pub has_signing_keys: bool,
     /// The cluster file is that of the backup, but from before or after a rotation of its secret.
@@ -52,7 +54,12 @@ impl Findings {
         let has_other_secret = accounts.signing_keys(now).any(is_locked);
         let standalone = data_dir.join(STANDALONE_CLUSTER_FILE);
         let is_same = |other: ClusterFile| other.cluster() == file.cluster();
+        let lasting = accounts.lasting_tokens(now);
+        let mut lasting_tokens: Vec<_> =
+            lasting.map(|(user, token)| (user.name.to_string(), token.id.uuid())).collect();
+        lasting_tokens.sort();
         Ok(Self {
+            lasting_tokens,
             edges: users.map(|user| user.name.to_string()).collect(),
             own_edge: edges.own().map(|own| own.state.status.name),
             has_signing_keys: !signing_keys(&store)?.is_empty(),

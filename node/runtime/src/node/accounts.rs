@@ -4,6 +4,7 @@
 mod change;
 mod edges;
 mod error;
+mod last_use;
 mod maintenance;
 mod reach;
 mod revocations;

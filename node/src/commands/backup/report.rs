@@ -33,7 +33,21 @@ impl Report<'_> {
             [RESTORED.to_owned(), NOT_RESTORED.to_owned(), USERS.to_owned(), self.tokens()];
         let other_secret = self.findings.has_other_secret.then(|| OTHER_SECRET.to_owned());
         let others = [self.edges(), self.own_invitation(), self.unused_file(), other_secret];
-        always.into_iter().chain(others.into_iter().flatten()).collect()
+        let lines = always.into_iter().chain(self.lasting_tokens());
+        lines.chain(others.into_iter().flatten()).collect()
+    }
+
+    /// All are named, since any of them may have been revoked after the backup.
+    fn lasting_tokens(&self) -> Option<String> {
+        let all = &self.findings.lasting_tokens;
+        let named: Vec<_> = all.iter().map(|(user, id)| format!("{id} of {user}")).collect();
+        (!all.is_empty() && !self.revokes_tokens && !self.is_new_cluster).then(|| {
+            format!(
+                "these tokens never expire, so if you keep the tokens, repeat `kvs token revoke` for each that you had \
+                 revoked since the backup, and with --user for any that were created after it: {}",
+                named.join(", ")
+            )
+        })
     }
 
     fn tokens(&self) -> String {
@@ -47,9 +61,9 @@ impl Report<'_> {
              token create --root --local CONFIG` once the node is ready"
                 .to_owned()
         } else {
-            "tokens stay valid, and so do those that were revoked since the backup: run `kvs token rotate-key \
-             --revoke-old` once the node is ready, or repeat this command with --revoke-tokens before you start it; all \
-             clients then need new tokens"
+            "tokens stay valid, even those that were revoked since the backup, and the unlisted ones that were created \
+             after it with one of its signing keys: run `kvs token rotate-key --revoke-old` once the node is ready, or \
+             repeat this command with --revoke-tokens before you start it; all clients then need new tokens"
                 .to_owned()
         }
     }
@@ -116,6 +130,7 @@ mod tests {
         Findings {
             edges,
             own_edge: None,
+            lasting_tokens: Vec::new(),
             has_signing_keys: true,
             has_other_secret: false,
             has_unused_file: false,
@@ -134,6 +149,18 @@ mod tests {
         assert!(apart.contains("e9, e10 and 2 more) are locked out"), "{apart}");
         let same = text(dir, false, Findings { edges: edges(), ..findings() });
         assert!(same.contains("2 more) can log in"), "{same}");
+    }
+
+    #[test]
+    fn lasting_tokens_are_named_only_if_they_are_valid() {
+        let lasting_tokens = || vec![("till".to_owned(), uuid::Uuid::nil())];
+        for (is_new_cluster, revokes_tokens) in [(false, false), (true, false), (false, true)] {
+            let findings = Findings { lasting_tokens: lasting_tokens(), ..findings() };
+            let data_dir = Path::new("absent");
+            let lines = Report { data_dir, is_new_cluster, revokes_tokens, findings }.lines();
+            let is_named = lines.iter().any(|line| line.contains("0000 of till"));
+            assert_eq!(is_named, !is_new_cluster && !revokes_tokens, "{lines:?}");
+        }
     }
 
     #[test]

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use kvs_cli::cluster::joining::{check_not_apart, print_joined, until_joined};
 use kvs_cli::config::{SettingFlags, sources};
-use kvs_cli::{CommandResult, Failure, output, terminal};
+use kvs_cli::{CommandResult, Failure, output, question};
 use kvs_client::cluster_file::{Invitation, MAX_SIZE};
 use kvs_client::full::ClusterStatus;
 use kvs_client::{Client, ClusterFile};
@@ -233,6 +233,11 @@ fn changes(
     }
     let is_own = invitation.links.is_empty() && seeds.iter().all(|seed| is_itself(seed, settings));
     let is_member = check_store(store, settings, cluster, is_own, yes)?;
+    if let Some(name) = settings.store_name.as_ref().filter(|_| !is_member) {
+        output::notice(format_args!(
+            "this node has `store_name: {name}`; change that if the cluster has another name"
+        ));
+    }
     let addresses = || seeds.iter().map(|seed| seed.host().parse::<IpAddr>().ok());
     let mut changes = Changes::new();
     if !addresses().all(|address| address.is_some_and(|address| address.is_loopback())) {
@@ -295,7 +300,8 @@ fn check_store(
              remove` for it, or for the other members if they are gone",
         ));
     }
-    terminal::confirm(
+    question::confirm_here(
+        settings,
         yes || found.unused,
         "This node has data of its own. It will keep that as a backup, and serve the data of the cluster \
          instead. Continue?",

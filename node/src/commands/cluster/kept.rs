@@ -6,7 +6,7 @@ use std::path::Path;
 use clap::Args;
 use kvs_cli::output::{self, Table};
 use kvs_cli::remote::Remote;
-use kvs_cli::{CommandResult, Failure, block_on, format, terminal};
+use kvs_cli::{CommandResult, Failure, block_on, format, question};
 use kvs_client::KeptStore;
 use kvs_runtime::backup::BackupName;
 use kvs_storage::local;
@@ -55,7 +55,9 @@ impl Kept {
         }
         match kept_stores(&self.remote, environment)? {
             kept if kept.is_empty() => Ok(()),
-            kept if self.delete => check_present(&kept).and_then(|()| self.delete(&kept)),
+            kept if self.delete => {
+                check_present(&kept).and_then(|()| self.delete(&kept, environment))
+            }
             kept => self.list(kept),
         }
     }
@@ -71,12 +73,13 @@ impl Kept {
         table.print()
     }
 
-    fn delete(&self, kept: &[KeptStore]) -> CommandResult {
+    fn delete(&self, kept: &[KeptStore], environment: &Environment) -> CommandResult {
         let files = format::counted(kept.len(), "file");
-        terminal::confirm(
-            self.yes,
-            &format!("Writes that are only in the {files} of this node will be lost. Continue?"),
-        )?;
+        let question =
+            format!("Writes that are only in the {files} of this node will be lost. Continue?");
+        block_on(async {
+            question::confirm(&self.remote.node_client(environment)?, self.yes, &question).await
+        })?;
         for store in kept {
             let path = Path::new(&store.path);
             if let Some(manifest) =

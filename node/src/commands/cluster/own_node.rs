@@ -10,7 +10,7 @@ use std::time::Duration;
 use kvs_cli::config::{edit, sources};
 use kvs_cli::local_nodes::LocalNodes;
 use kvs_cli::render::output::replace;
-use kvs_cli::{CommandResult, Failure, remote, terminal};
+use kvs_cli::{CommandResult, Failure, question, remote};
 use kvs_client::{Client, ClusterFile};
 use kvs_config::{Origin, POD_FILE, Settings};
 use kvs_system::config::{self, Environment};
@@ -86,7 +86,8 @@ impl OwnNode {
         if !self.settings.bind_address.is_loopback() {
             return Ok(Changes::new());
         }
-        terminal::confirm(
+        question::confirm_here(
+            &self.settings,
             yes || self.settings.auth_enabled,
             "The node will listen on all addresses, and `auth_enabled` is false: anyone who reaches it \
              can read and write all keys. Continue?",

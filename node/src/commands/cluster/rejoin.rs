@@ -6,7 +6,7 @@ use clap::Args;
 use kvs_cli::cluster::joining::{print_joined, until_joined};
 use kvs_cli::cluster::status::founded_apart;
 use kvs_cli::remote::Remote;
-use kvs_cli::{CommandResult, Failure, block_on, output, terminal};
+use kvs_cli::{CommandResult, Failure, block_on, output, question};
 use kvs_client::Client;
 use kvs_client::full::{ClusterStatus, PeerStatus};
 use kvs_runtime::cluster::refusal_of_site;
@@ -35,7 +35,7 @@ Examples:
   kvs stop node2 && kvs cluster rejoin node2 && kvs start node2")]
 pub(super) struct Rejoin {
     /// Configuration file of a stopped node, with or without .yaml
-    #[arg(value_name = "CONFIG", conflicts_with_all = ["server", "local"])]
+    #[arg(value_name = "CONFIG", conflicts_with_all = ["server", "local", "store"])]
     config: Option<PathBuf>,
 
     /// Keep nothing of the stopped node's store, for example because the disk has no room for a backup
@@ -81,7 +81,7 @@ impl Rejoin {
             let question = format!(
                 "{name} will keep its store as a backup, and serve the store of {others} instead. Continue?"
             );
-            terminal::confirm(self.yes, &question)?;
+            question::confirm(client, self.yes, &question).await?;
         } else if before.departure.is_none() && refusal_of_site(&before).is_some() {
             return self.rejoin_site(client, &before).await;
         }
@@ -106,7 +106,7 @@ impl Rejoin {
             before.site.as_deref().unwrap_or_default(),
             names.join(", ")
         );
-        terminal::confirm(self.yes, &question)?;
+        question::confirm(client, self.yes, &question).await?;
         client.rejoin_site().await?;
         until_joined(client, |status| status.node != before.node).await?;
         let former: Vec<Uuid> =

@@ -1,6 +1,6 @@
 //! What `kvs edge join` reports about a store that is a copy. The node itself changes it, at its next start.
 
-use kvs_cli::{CommandResult, Failure, output, terminal};
+use kvs_cli::{CommandResult, Failure, output, question};
 use kvs_client::Client;
 use kvs_config::Settings;
 use kvs_edge::invitation::Invitation;
@@ -40,8 +40,8 @@ pub(super) fn announce(verdict: Verdict, settings: &Settings, may_ask: bool) -> 
                  keeps its keys and users, but its tokens become invalid; {}",
                 image::if_moved(&settings.data_dir)
             ));
-            if may_ask && terminal::ask("Restart the node, and end all its tokens?") == Some(false)
-            {
+            let question = "Restart the node, and end all its tokens?";
+            if may_ask && question::ask_here(settings, question) == Some(false) {
                 return Err(Failure::new("nothing was changed"));
             }
         }

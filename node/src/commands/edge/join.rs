@@ -9,7 +9,7 @@ use futures_util::future::OptionFuture;
 use kvs_cli::cluster::joining::until_accounts_are_loaded;
 use kvs_cli::config::edit;
 use kvs_cli::remote::Remote;
-use kvs_cli::{CommandResult, Failure, format, output, terminal};
+use kvs_cli::{CommandResult, Failure, format, output, question};
 use kvs_client::{Client, ClientError, Convergence, ListOptions, PageOptions};
 use kvs_config::Settings;
 use kvs_core::Format;
@@ -313,7 +313,7 @@ impl Leave {
         if let Some(warning) = missing_at_hub(&status, health.convergence) {
             output::notice(warning);
         }
-        terminal::confirm(self.yes, "This store stops mirroring. Continue?")?;
+        question::confirm(&client, self.yes, "This store stops mirroring. Continue?").await?;
         if let Err(refusal) = leave(&client).await {
             let (Some(409), Some(config)) =
                 (refusal.status(), self.remote.local_config(&environment)?)

@@ -16,6 +16,8 @@ fn no_name_value_or_message_becomes_a_command_of_a_pipeline() {
         "plan config",
         "plan config --json",
         "plan config --markdown",
+        "plan config --full",
+        "plan config --full --markdown",
         "plan config --offline",
         "apply config --yes -m ##[error]f",
     ];

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use crate::access::harness::SecuredNode;
 use crate::access::issuer::{DESCRIPTION, KEYS, MockServer, Signer};
+use crate::access::token_use::insist;
 use crate::harness::{Response, START};
 
 const NOW: u64 = START / 1_000;
@@ -33,6 +34,36 @@ fn with(mut claims: Value, more: &Value) -> Value {
 
 async fn whoami(node: &SecuredNode, token: &str) -> Response {
     node.call(token, "GET /api/whoami", "").await
+}
+
+#[tokio::test]
+async fn of_the_entries_for_one_issuer_only_the_first_with_an_audience_of_the_token_counts() {
+    let (issuer, key) = (MockServer::start().await, Signer::ed("one"));
+    issuer.publish_keys(&[&key]);
+    let (audience, prefix) = ("kvs-plan".to_owned(), "plan:".to_owned());
+    let user_claim = Some("project_path".to_owned());
+    let plan = OidcIssuer { audience, prefix, user_claim, ..issuer.settings() };
+    let node = start_with(vec![issuer.settings(), plan]).await;
+    node.user("plan:shop", &["read:shop"]).await;
+    let token = |key: &Signer, aud: Value, sub: &str| {
+        key.token(&with(
+            claims(&issuer),
+            &json!({ "aud": aud, "sub": sub, "project_path": "shop" }),
+        ))
+    };
+    for (aud, user, scope) in [
+        (json!("kvs"), "corp:ann", "read"),
+        (json!("kvs-plan"), "plan:shop", "read:shop"),
+        (json!(["other", "kvs-plan"]), "plan:shop", "read:shop"),
+        (json!(["kvs-plan", "kvs"]), "corp:ann", "read"),
+    ] {
+        let found = whoami(&node, &token(&key, aud, "ann")).await.expect(200).json();
+        assert_eq!((&found["user"], &found["scopes"]), (&json!(user), &json!([scope])));
+    }
+    let both = token(&key, json!(["kvs-plan", "kvs"]), "ben");
+    whoami(&node, &both).await.assert_kind(401, "identity-unmapped");
+    whoami(&node, &token(&key, json!("other"), "ann")).await.expect(401);
+    whoami(&node, &token(&Signer::ed("one"), json!("kvs-plan"), "ann")).await.expect(401);
 }
 
 #[tokio::test]
@@ -79,6 +110,42 @@ async fn a_token_of_an_issuer_maps_to_user_and_groups() {
         (1, 1),
         "the keys are cached"
     );
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_repeated_expired_token_is_a_problem_only_with_the_signature_of_its_issuer() {
+    let (issuer, key) = (MockServer::start().await, Signer::ec("one"));
+    issuer.publish_keys(&[&key]);
+    let node = start_with(vec![issuer.settings()]).await;
+    let expired = with(claims(&issuer), &json!({ "iat": NOW - 600, "exp": NOW }));
+    for signer in [&Signer::ec("one"), &key] {
+        insist(&node, &signer.token(&expired), Duration::from_secs(3)).await;
+    }
+    let cause = node.problem("credential-expired").await.unwrap();
+    assert!(cause.contains("\"corp:ann\"") && cause.contains(&issuer.url), "{cause}");
+    node.advance(Duration::from_secs(20));
+    assert_eq!(node.problem("credential-expired").await, None);
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn the_groups_of_an_issuer_give_no_token_that_could_never_permit_anything() {
+    let (issuer, key) = (MockServer::start().await, Signer::ec("one"));
+    issuer.publish_keys(&[&key]);
+    let node = start_with(vec![issuer.settings()]).await;
+    node.user("corp:ben", &[]).await;
+    let group = json!({ "name": "corp:staff", "scopes": ["read", "admin:tokens:create"] });
+    node.as_root("POST /api/groups", group.to_string()).await.expect(201);
+    let ben = key.token(&with(claims(&issuer), &json!({ "sub": "ben", "groups": ["staff"] })));
+    node.call(&ben, "POST /api/tokens", "{}").await.assert_kind(422, "content-wrong");
+
+    let named = node.call(&ben, "POST /api/tokens", r#"{"scopes":["read"]}"#).await;
+    let named = named.expect(201).json();
+    assert_eq!(named["effective_scopes"], json!([]));
+    node.as_root("PUT /api/groups/corp:staff/members/corp:ben", "").await.expect(204);
+    node.call(named["token"].as_str().unwrap(), "GET /kv/x", "").await.expect(404);
+    node.call(&ben, "POST /api/tokens", "{}").await.expect(201);
     node.stop().await;
 }
 

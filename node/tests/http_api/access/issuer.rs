@@ -30,6 +30,7 @@ pub(crate) const KEYS: &str = "/keys";
 /// A received request.
 #[derive(Clone, Debug)]
 pub(crate) struct ReceivedRequest {
+    /// With its query.
     pub(crate) path: String,
     pub(crate) authorization: String,
     pub(crate) origin: String,
@@ -148,7 +149,7 @@ async fn answer(State(shared): State<Arc<Shared>>, request: Request) -> Response
     let body = body.collect().await.unwrap().to_bytes();
     let header = |name| parts.headers.get(name).map_or("", |value| value.to_str().unwrap());
     let request = ReceivedRequest {
-        path: parts.uri.path().to_owned(),
+        path: parts.uri.path_and_query().unwrap().to_string(),
         authorization: header("authorization").to_owned(),
         origin: header("origin").to_owned(),
         body: String::from_utf8_lossy(&body).into_owned(),

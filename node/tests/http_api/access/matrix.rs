@@ -52,11 +52,13 @@ fn example(route: &Route, token: &str, is_member: bool) -> Example {
             });
             (("", code.to_string()), 401)
         }
+        // The token of root is not from a sign-in.
+        "sign_out" => (nothing(), 422),
         "preview_rollback" | "rollback" => (("?to=1", String::new()), 200),
         "deploy" => (("?dry_run", r#"{"id":"d-2","previous":"d-1"}"#.to_owned()), 200),
         "patch_deployment" => (("", r#"{"state":"applied"}"#.to_owned()), 200),
         "list_deployments" | "read_deployment" | "release_prefix" | "read_delivery"
-        | "lift_holds" => (nothing(), 200),
+        | "lift_holds" | "revoke_user_tokens" => (nothing(), 200),
         "read_roll_call" => (("?id=c-1", String::new()), 404),
         "answer_roll_call" => (
             ("", r#"{"instances":[{"name":"a","prefixes":["home"],"state":"failed"}]}"#.to_owned()),

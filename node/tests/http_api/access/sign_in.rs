@@ -1,4 +1,4 @@
-//! Signing in to the web console, at mocks that follow the documentation of each issuer.
+//! Signing in to the web console and the command line, at mocks that follow the documentation of each issuer.
 
 use std::collections::HashMap;
 
@@ -44,7 +44,7 @@ impl Provider {
         });
         issuer.respond_with(DESCRIPTION, &description);
         let expires = START / 1_000 + 3_600;
-        let claims = json!({ "iss": issuer.url, "aud": "kvs", "sub": "ann", "exp": expires });
+        let claims = json!({ "iss": issuer.url, "aud": "kvs", "sub": "ann", "groups": ["staff", "absent"], "exp": expires });
         let id_token = key.token(&claims);
         tokens.handle("/token", move |request| {
             let form = form(request);
@@ -74,7 +74,18 @@ impl Provider {
     }
 
     async fn sign_in(&self, node: &SecuredNode, code: &str) -> Response {
+        self.exchange(node, code, false).await
+    }
+
+    /// Returns the token that `kvs login` gets.
+    async fn login(&self, node: &SecuredNode) -> String {
+        let signed_in = self.exchange(node, "right", true).await.expect(200).json();
+        signed_in["token"].as_str().unwrap().to_owned()
+    }
+
+    async fn exchange(&self, node: &SecuredNode, code: &str, login: bool) -> Response {
         let body = json!({
+            "login": login,
             "issuer": self.issuer.url,
             "code": code,
             "code_verifier": "verifier",
@@ -200,4 +211,60 @@ async fn a_secret_can_be_in_the_environment() {
     };
     assert_eq!(provider.assert_signs_in(client("PATH")).await, 2);
     provider.assert_fails(client("NO_SUCH_SECRET"), "right", 503, "NO_SUCH_SECRET").await;
+}
+
+#[tokio::test]
+async fn the_token_of_a_login_has_the_present_scopes_of_the_issuers_groups() {
+    let provider = Provider::start(&[], |_| None).await;
+    let node = start_with(provider.public_client()).await;
+    let group = json!({ "name": "corp:staff", "scopes": ["admin:tokens:create"] });
+    node.as_root("POST /api/groups", group.to_string()).await.expect(201);
+    let token = provider.login(&node).await;
+    let whoami = async |token: &str| node.call(token, "GET /api/whoami", "").await;
+    let who = whoami(&token).await.expect(200).json();
+    assert_eq!(who["groups"], json!(["corp:staff"]));
+    assert_eq!(who["expires"], START + 12 * 3_600_000);
+    let line = format!("GET /api/tokens/{}", node.id_of(&token).await);
+    assert_eq!(node.as_root(&line, "").await.expect(200).json()["effective_scopes"], who["scopes"]);
+
+    let created = node.call(&token, "POST /api/tokens", "{}").await.expect(201).json();
+    let created = created["token"].as_str().unwrap();
+    assert_eq!(whoami(created).await.expect(200).json()["scopes"], json!(["read"]));
+    node.call(created, "DELETE /api/sign-in", "").await.expect(422);
+
+    node.as_root("PATCH /api/groups/corp:staff", r#"{"scopes":["write"]}"#).await.expect(200);
+    assert_eq!(whoami(&token).await.expect(200).json()["scopes"], json!(["read", "write"]));
+    // A new group of the same name is another one.
+    node.as_root("DELETE /api/groups/corp:staff", "").await.expect(204);
+    node.as_root("POST /api/groups", group.to_string()).await.expect(201);
+    assert_eq!(whoami(&token).await.expect(200).json()["scopes"], json!(["read"]));
+
+    let second = provider.login(&node).await;
+    node.call(&token, "DELETE /api/sign-in", "").await.expect(204);
+    assert_eq!(whoami(&token).await.expect(401).kind(), "token-revoked");
+    whoami(&second).await.expect(200);
+    node.as_root("PATCH /api/users/corp:ann", r#"{"disabled":true}"#).await.expect(200);
+    whoami(&second).await.expect(401);
+    let refused = provider.exchange(&node, "right", true).await.expect(401);
+    assert_eq!(refused.kind(), "identity-unmapped");
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_login_is_within_token_max_ttl_and_works_on_a_node_that_refuses_writes() {
+    let provider = Provider::start(&[], |_| None).await;
+    let node = SecuredNode::with(|settings| {
+        settings.oidc = vec![provider.public_client()];
+        settings.token_max_ttl = kvs_config::Duration::hours(2);
+    })
+    .await;
+    node.user("corp:ann", &["read"]).await;
+    let expires = async || {
+        let who = node.call(&provider.login(&node).await, "GET /api/whoami", "").await;
+        who.expect(200).json()["expires"].as_u64().unwrap() - START
+    };
+    assert_eq!(expires().await, 2 * 3_600_000);
+    node.as_root("POST /cluster/mode", r#"{"mode":"read_only"}"#).await.expect(200);
+    assert_eq!(expires().await, 3_600_000);
+    node.stop().await;
 }

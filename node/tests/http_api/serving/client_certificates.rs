@@ -103,6 +103,12 @@ impl Fixture {
         fixture
     }
 
+    async fn reports_expired(&self, user: &str) -> bool {
+        let problems = self.served.node.problems().await.to_api();
+        let names = |cause: &str| cause.contains(&format!("{user:?}"));
+        problems.iter().any(|one| one.code == "credential-expired" && names(&one.cause))
+    }
+
     /// Returns a client with this certificate.
     fn client(&self, identity: Option<&str>) -> reqwest::Client {
         client(self.dir.path(), identity)
@@ -202,7 +208,27 @@ async fn a_certificate_that_expires_during_a_connection_is_refused() {
     let ann = fixture.client(Some(&until));
     assert_eq!(fixture.caller(&ann).await, "ann");
     fixture.served.clock.advance(Duration::from_hours(24 * 366 * 1_000));
-    assert_eq!(fixture.caller(&ann).await, "token-expired");
+    for _ in 0..3 {
+        assert!(!fixture.reports_expired("ann").await);
+        assert_eq!(fixture.caller(&ann).await, "token-expired");
+        fixture.served.clock.advance(Duration::from_secs(3));
+    }
+    assert!(fixture.reports_expired("ann").await);
+    fixture.served.stop().await;
+}
+
+#[tokio::test]
+async fn the_warning_about_a_certificate_outlasts_it_since_a_handshake_names_no_user() {
+    let fixture = Fixture::new().await;
+    let end = date_time_ymd(3000, 1, 1);
+    let ann = fixture.authority.identity("ann", 1, |params| params.not_after = end);
+    let left = u64::try_from(end.unix_timestamp()).unwrap() - crate::harness::START / 1_000;
+    fixture.served.clock.advance(Duration::from_secs(left - 60));
+    assert_eq!(fixture.caller(&fixture.client(Some(&ann))).await, "ann");
+    for (hours, expected) in [(0, false), (1, true), (24, false)] {
+        fixture.served.clock.advance(Duration::from_hours(hours));
+        assert_eq!(fixture.reports_expired("ann").await, expected, "{hours}");
+    }
     fixture.served.stop().await;
 }
 

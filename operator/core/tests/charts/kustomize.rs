@@ -13,10 +13,11 @@ const EXAMPLE: &str = "../examples/kubernetes/gitops";
 /// A field whose name ends like this may name an object.
 const ENDINGS: [&str; 5] = ["name", "cluster", "secret", "configmap", "claim"];
 /// These name something else, or an object that the operator creates.
-const OTHER_NAMES: [(&str, &str); 10] = [
+const OTHER_NAMES: [(&str, &str); 11] = [
     ("KvsCluster", "spec/bootstrap/fromBackup/name"),
     ("KvsCluster", "spec/config/oidc[]/groups_claim"),
     ("KvsCluster", "spec/config/oidc[]/user_claim"),
+    ("KvsCluster", "spec/config/store_name"),
     ("KvsCluster", "spec/env[]/name"),
     ("KvsCluster", "spec/env[]/valueFrom/resourceFieldRef/containerName"),
     ("KvsCluster", "spec/groups[]/name"),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, Uri};
 use kvs_core::access::AccessSettings;
-use kvs_core::token::TokenError;
+use kvs_core::token::{TokenError, UnixSeconds};
 use kvs_core::{Key, Right, UnixMillis};
 use kvs_runtime::auth::expiring::Use;
 use kvs_runtime::auth::identities::Authenticated;
@@ -97,9 +97,28 @@ async fn check_credentials(
             node.database().authenticator().note_use(&user, Use::Request, now);
             Ok(Caller::of_user(user, settings))
         }
-        Err(AuthError::Invalid(error)) => Err(Denial::Token(error).into()),
+        Err(AuthError::Invalid(error)) => {
+            if let TokenError::Expired(end) = error {
+                Box::pin(note_expired(node, token, credentials.certificate, end)).await;
+            }
+            Err(Denial::Token(error).into())
+        }
         Err(AuthError::NotReady | AuthError::Stale) => without_accounts(route, settings),
         Err(AuthError::IssuerUnreachable { issuer }) => Err(Problem::IssuerUnreachable(issuer)),
+    }
+}
+
+async fn note_expired(
+    node: &Node,
+    token: Option<&str>,
+    certificate: Option<&Certificate>,
+    end: UnixSeconds,
+) {
+    let (authenticator, now) = (node.database().authenticator(), node.database().now());
+    if let Some(token) = token {
+        authenticator.note_expired_token(node.identities(), token, end, now).await;
+    } else if let Some(Certificate::Mapped { external, .. }) = certificate {
+        authenticator.note_expired_identity(external.clone(), now);
     }
 }
 

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use kvs_core::account::{Name, Revoked, User};
+use kvs_core::account::{Name, User};
 use kvs_edge::invitation::hash_secret;
 use kvs_edge::message::{LoggedIn, Login};
 use kvs_runtime::database::edges::EdgeRecord;
@@ -82,7 +82,7 @@ fn is_valid(context: &Context, user: &User, hash: &str) -> Option<bool> {
     })?;
     let (directory, now) =
         (context.database().authenticator().directory(), context.database().now());
-    let is_revoked = secret.token.is_some_and(|id| directory.is_revoked(&Revoked::Token(id), now));
+    let is_revoked = secret.token.is_some_and(|id| directory.is_token_revoked(user.id, id, now));
     Some(!is_revoked && now.since(last_used) < EDGE_TOKEN_LIFETIME)
 }
 

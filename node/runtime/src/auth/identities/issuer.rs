@@ -27,7 +27,7 @@ const ACCOUNTS: &str = "system:serviceaccounts";
 pub(super) struct Issuer {
     /// The exact `iss` of its tokens.
     pub(super) name: String,
-    audience: String,
+    pub(super) audience: String,
     method: Method,
 }
 

@@ -1,5 +1,5 @@
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair as _};
-use kvs_core::token::UnixSeconds;
+use kvs_core::token::{Claims, UnixSeconds};
 use kvs_core::{ScopeSet, TokenId, UserId};
 use proptest::prelude::*;
 use serde_json::Value;

@@ -4,14 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::account::{
-    AccountPath, AccountRecord, Directory, Group, GroupMembership, Name, Revocation, Revoked, User,
-    decode, encode, may_change,
+    AccountPath, AccountRecord, Directory, Group, GroupMembership, Name, Revocation, Revoked,
+    Token, TokenDetails, User, decode, encode, may_change,
 };
 use kvs_core::audit::Subject;
 use kvs_core::decide::{Condition, Expiry, Rejection};
 use kvs_core::fields::{Edited, Field};
 use kvs_core::{
-    Body, Command, ContentType, GroupId, RecordId, ScopeSet, UnixMillis, UserId, Value, VersionId,
+    Body, Command, ContentType, GroupId, Key, RecordId, ScopeSet, UnixMillis, UserId, Value,
+    VersionId,
 };
 use kvs_storage::caller::Caller;
 use kvs_storage::writer::{Write, WriteError};
@@ -44,6 +45,8 @@ pub struct AccountAdmin<'a> {
     pub(super) scopes: ScopeSet,
     pub(super) user: Option<UserId>,
     pub(super) groups: Vec<GroupId>,
+    /// The caller's token, if this cluster has issued it.
+    pub(super) token: Option<kvs_core::TokenId>,
     /// The caller as the audit log names them.
     subject: Subject,
 }
@@ -53,8 +56,10 @@ impl<'a> AccountAdmin<'a> {
     pub fn for_caller(node: &'a Arc<Node>, caller: &Caller) -> Self {
         let groups =
             caller.authenticated().map(|user| user.rights.groups.clone()).unwrap_or_default();
+        let own = caller.authenticated().filter(|user| user.external.is_none());
         Self {
             node,
+            token: own.map(|user| user.claims.jti),
             scopes: caller.scopes(),
             user: caller.user(),
             groups,
@@ -65,7 +70,12 @@ impl<'a> AccountAdmin<'a> {
     /// For changes that the node makes itself.
     pub(crate) fn for_node(node: &'a Arc<Node>) -> Self {
         let scopes = ScopeSet::everything();
-        Self { node, scopes, user: None, groups: Vec::new(), subject: Subject::Node }
+        Self { node, scopes, user: None, token: None, groups: Vec::new(), subject: Subject::Node }
+    }
+
+    /// For changes that the node makes for a user who has not sent a token.
+    pub(super) fn for_user(node: &'a Arc<Node>, user: UserId) -> Self {
+        Self { user: Some(user), subject: Subject::User(user), ..Self::for_node(node) }
     }
 }
 
@@ -339,13 +349,31 @@ pub(super) fn put(
     condition: Condition,
     now: UnixMillis,
 ) -> Result<Write, AccountError> {
-    let (key, body) = encode(record)?;
+    Ok(put_encoded(encode(record)?, record.expires_at(), condition, now))
+}
+
+/// As [`put`], for the record of a token with its further members.
+pub(super) fn put_token(
+    token: &Token,
+    details: &TokenDetails,
+    condition: Condition,
+    now: UnixMillis,
+) -> Result<Write, AccountError> {
+    Ok(put_encoded(details.encode(token)?, Some(token.expires_at.millis()), condition, now))
+}
+
+fn put_encoded(
+    (key, body): (Key, Vec<u8>),
+    expires_at: Option<UnixMillis>,
+    condition: Condition,
+    now: UnixMillis,
+) -> Write {
     let body = Body::Value(Value::plain(ContentType::JSON, body.into()));
     let left = |at: UnixMillis| Duration::from_millis(at.0.saturating_sub(now.0));
-    let expiry = record.expires_at().map_or(Expiry::Never, |at| Expiry::After(left(at)));
+    let expiry = expires_at.map_or(Expiry::Never, |at| Expiry::After(left(at)));
     let uuid = VersionId::new(Uuid::new_v4());
     let command = Command::Put { body, expiry, condition, uuid, author: None };
-    Ok(Write { record: RecordId::value(key), command })
+    Write { record: RecordId::value(key), command }
 }
 
 pub(super) fn delete(place: &AccountPath) -> Result<Write, AccountError> {

@@ -1,21 +1,27 @@
 //! Creates and revokes tokens and the keys that sign them.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
+use kvs_client::full::RevokedTokens;
 use kvs_core::account::{
     AccountPath, AccountRecord, Directory, KeyId, MissingScope, Name, Revocation, Revoked,
-    SigningKey, Token, User, may_change,
+    SigningKey, Token, TokenDetails, User, may_change,
 };
 use kvs_core::decide::Condition;
-use kvs_core::token::{Claims, Lifetimes};
-use kvs_core::{Right, Scope, ScopeSet, Timestamp, TokenId, UnixMillis};
+use kvs_core::token::{AllClaims, Claims, LASTING, Lifetimes, UnixSeconds, is_lasting};
+use kvs_core::{GroupId, Right, Scope, ScopeSet, Timestamp, TokenId, UnixMillis, UserId};
 use kvs_storage::writer::Write;
 use uuid::Uuid;
 
-use super::change::{delete, find_user, put};
+use super::change::{delete, find_user, put, put_token};
 use super::{AccountAdmin, AccountError};
 use crate::auth::ISSUER;
 use crate::node::Node;
+
+/// The most tokens whose revocations are one batch of writes.
+const REVOKED_AT_ONCE: usize = 250;
 
 /// The token to create.
 #[derive(Clone, Debug, Default)]
@@ -54,13 +60,47 @@ impl AccountAdmin<'_> {
         self.create_token_within(new, *self.node.database().authenticator().lifetimes()).await
     }
 
+    /// Creates a token that lasts until it is revoked. The route must have checked that the caller may do so.
+    #[doc(hidden)]
+    pub async fn create_lasting_token(
+        &self,
+        user: Option<Name>,
+        scopes: ScopeSet,
+    ) -> Result<CreatedToken, AccountError> {
+        let new = NewToken { user, scopes: Some(scopes), ttl: None };
+        self.create_token_within(new, Lifetimes { default: LASTING, max: LASTING }).await
+    }
+
     pub(super) async fn create_token_within(
         &self,
         new: NewToken,
         lifetimes: Lifetimes,
     ) -> Result<CreatedToken, AccountError> {
+        self.issue_token(new, lifetimes, None).await
+    }
+
+    /// Creates the token of `kvs login`, for a user who has signed in at an issuer that names these groups.
+    #[doc(hidden)]
+    pub async fn login_token(
+        node: &Arc<Node>,
+        user: UserId,
+        groups: Vec<GroupId>,
+    ) -> Result<CreatedToken, AccountError> {
+        let settings = node.database().settings();
+        let (default, max) = (settings.login_ttl.into(), settings.token_max_ttl.into());
+        let new = NewToken { scopes: Some(ScopeSet::everything()), ..NewToken::default() };
+        let admin = AccountAdmin::for_user(node, user);
+        admin.issue_token(new, Lifetimes { default, max }, Some(groups)).await
+    }
+
+    async fn issue_token(
+        &self,
+        new: NewToken,
+        lifetimes: Lifetimes,
+        groups: Option<Vec<GroupId>>,
+    ) -> Result<CreatedToken, AccountError> {
         let replicated = replicated_up_to(self.node).await;
-        let (created, write) = self.prepare_token(new, lifetimes, replicated)?;
+        let (created, write) = self.prepare_token(new, lifetimes, groups, replicated)?;
         self.write(vec![write]).await?;
         Ok(created)
     }
@@ -69,12 +109,19 @@ impl AccountAdmin<'_> {
         &self,
         new: NewToken,
         lifetimes: Lifetimes,
+        groups: Option<Vec<GroupId>>,
         replicated: Timestamp,
     ) -> Result<(CreatedToken, Write), AccountError> {
         let authenticator = self.node.database().authenticator();
         let now = self.node.database().now();
         let cluster_keys = authenticator.cluster_keys().ok_or(AccountError::NoKey)?;
         let directory = authenticator.directory();
+        // A request that began before its token was revoked must not leave a successor.
+        if let Some((caller, token)) = self.user.zip(self.token)
+            && directory.is_token_revoked(caller, token, now)
+        {
+            return Err(AccountError::NoToken(token));
+        }
         let user = self.token_user(&directory, new.user.as_ref(), now)?;
         let holds = directory.scopes_of(user);
         if self.user != Some(user.id) {
@@ -87,7 +134,7 @@ impl AccountAdmin<'_> {
         let can_sign = |key: &SigningKey| cluster_keys.can_sign_with(key);
         let key = directory.signs(replicated, now, can_sign).ok_or(AccountError::NoKey)?;
         let record = Token {
-            id: TokenId::new(Uuid::new_v4()),
+            id: directory.generation(user.id).token_id(Uuid::new_v4()),
             user: user.id,
             issued_by: self.user.unwrap_or(user.id),
             scopes: scopes.clone(),
@@ -95,10 +142,14 @@ impl AccountAdmin<'_> {
             issued_at: iat,
             expires_at: exp,
         };
+        // A start from a clock that was ahead would invalidate the token once that clock is corrected.
+        let iat = if is_lasting(iat, exp) { UnixSeconds(0) } else { iat };
         let (iss, aud) = (ISSUER.to_owned(), cluster_keys.cluster.to_string());
         let claims = Claims { iss, aud, sub: user.id, scopes, iat, exp, jti: record.id };
+        let claims = AllClaims { claims, groups };
         let token = cluster_keys.sign(key, &claims).ok_or(AccountError::NoKey)?;
-        let write = put(&AccountRecord::Token(record.clone()), Condition::Absent, now)?;
+        let details = TokenDetails { groups: claims.groups, ..TokenDetails::default() };
+        let write = put_token(&record, &details, Condition::Absent, now)?;
         Ok((CreatedToken { token, record }, write))
     }
 
@@ -123,12 +174,55 @@ impl AccountAdmin<'_> {
     /// The token is revoked already, or it belongs to another user and has a scope that the caller lacks. A token that
     /// this node knows nothing about may have any scope.
     pub async fn revoke_token(&self, id: TokenId) -> Result<(), AccountError> {
-        let revocation = AccountRecord::Revocation(self.revocation_of(id)?);
-        let revoke = put(&revocation, Condition::Always, self.node.database().now())?;
-        self.write(vec![revoke, delete(&AccountPath::Token(id))?]).await
+        self.check_revokes(id)?;
+        self.revoke_ids(&[id]).await
     }
 
-    fn revocation_of(&self, id: TokenId) -> Result<Revocation, AccountError> {
+    /// Revokes all tokens of a user, also those without a record here.
+    ///
+    /// # Errors
+    ///
+    /// The user does not exist, or has a scope that the caller lacks.
+    #[doc(hidden)]
+    pub async fn revoke_tokens_of(&self, name: &Name) -> Result<RevokedTokens, AccountError> {
+        let (authenticator, now) =
+            (self.node.database().authenticator(), self.node.database().now());
+        let user = find_user(&authenticator.directory(), name, now)?.clone();
+        if self.user != Some(user.id) {
+            may_change(&self.scopes, &self.reach_of(&user), &ScopeSet::EMPTY)?;
+        }
+        let next = authenticator.directory().generation(user.id).next(now);
+        let revocation = AccountRecord::Revocation(next.revocation(user.id));
+        self.write(vec![put(&revocation, Condition::Always, now)?]).await?;
+        let (ids, issued_for) = {
+            let directory = authenticator.directory();
+            let ids = directory.token_records(user.id).map(|token| token.id);
+            let ids = ids.filter(|id| directory.is_token_revoked(user.id, *id, now));
+            let issued_for = directory
+                .tokens(now)
+                .filter(|token| token.issued_by == user.id && token.user != user.id)
+                .filter_map(|token| Some(directory.user_by_id(token.user, now)?.name.to_string()));
+            (ids.collect::<Vec<_>>(), issued_for.collect::<BTreeSet<_>>())
+        };
+        // Releases up to 0.4 know no generations.
+        for part in ids.chunks(REVOKED_AT_ONCE) {
+            self.revoke_ids(part).await?;
+        }
+        let revoked = ids.into_iter().map(TokenId::uuid).collect();
+        Ok(RevokedTokens { revoked, issued_for: issued_for.into_iter().collect() })
+    }
+
+    async fn revoke_ids(&self, ids: &[TokenId]) -> Result<(), AccountError> {
+        let mut writes = Vec::new();
+        for id in ids {
+            let revocation = AccountRecord::Revocation(Revocation::token(*id));
+            writes.push(put(&revocation, Condition::Always, self.node.database().now())?);
+            writes.push(delete(&AccountPath::Token(*id))?);
+        }
+        self.write(writes).await
+    }
+
+    fn check_revokes(&self, id: TokenId) -> Result<(), AccountError> {
         let authenticator = self.node.database().authenticator();
         let now = self.node.database().now();
         let directory = authenticator.directory();
@@ -143,15 +237,14 @@ impl AccountAdmin<'_> {
         };
         let Some((user, scopes)) = recorded.or_else(verified) else {
             let may_revoke_any = Right::all().all(|right| self.scopes.covers(&Scope::of(right)));
-            let revocation = may_revoke_any.then(|| Revocation::token(id));
-            return revocation.ok_or(AccountError::UnknownToken(id));
+            return may_revoke_any.then_some(()).ok_or(AccountError::UnknownToken(id));
         };
         if self.user != Some(user) {
             let holds = directory.user_by_id(user, now).map(|user| directory.scopes_of(user));
             let permits = scopes.intersection(&holds.unwrap_or(ScopeSet::EMPTY));
             may_change(&self.scopes, &permits, &ScopeSet::EMPTY)?;
         }
-        Ok(Revocation::token(id))
+        Ok(())
     }
 
     /// Creates a signing key, which signs tokens once every member has it. With `revoke_old`, revokes all other keys,

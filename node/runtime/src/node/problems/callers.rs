@@ -1,12 +1,13 @@
-//! The credentials of clients and of new edges that expire soon.
+//! The credentials of clients and of new edges that expire soon, or have expired.
 
 use std::time::Duration;
 
+use kvs_core::UnixMillis;
 use kvs_core::account::User;
-use kvs_storage::caller::AuthenticatedUser;
 use kvs_system::format::utc;
 
 use super::{Code, Facts, Problem};
+use crate::auth::expiring::ClientCredential;
 use crate::database::Database;
 
 /// The credentials of a whole fleet can end on one day. The others are named once these are renewed.
@@ -14,29 +15,37 @@ const MAX_NAMED: usize = 10;
 const ENROLMENT_NOTICE: Duration = Duration::from_hours(3 * 24);
 
 pub(super) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
-    let database = &facts.node.database;
-    let callers = database.authenticator().expiring_callers(database.now());
+    let (database, now) = (&facts.node.database, facts.node.database.now());
+    let credentials = database.authenticator().credentials_to_replace(now).into_iter();
     // An edge renews its token, and reports a failure of that itself.
-    let clients = callers.iter().filter(|user| !database.edges().is_edge(user.claims.sub));
-    clients.take(MAX_NAMED).map(of_client).chain(of_enrolments(database)).collect()
+    let clients = credentials.filter(|credential| !database.edges().is_edge(credential.user));
+    let clients = clients.take(MAX_NAMED).map(|credential| of_client(&credential, now));
+    clients.chain(of_enrolments(database)).collect()
 }
 
-fn of_client(user: &AuthenticatedUser) -> Problem {
-    let (name, id, end) = (user.name.as_str(), user.claims.jti, utc(user.claims.exp.millis().0));
-    let (what, next_step) = match &user.external {
-        None => (
-            format!("the token {id}"),
-            format!("give that client a new token, and then run `kvs token revoke {id}`"),
-        ),
-        Some(external) => (
-            format!("an external credential ({})", external.by),
-            "renew it at its issuer, and give it to that client".to_owned(),
-        ),
-    };
-    let cause = format!(
-        "the credential of a client expires soon: {name:?} uses {what}, which ends at {end}"
+fn of_client(credential: &ClientCredential, now: UnixMillis) -> Problem {
+    let ClientCredential { id, issuer, end, .. } = credential;
+    let has_expired = end.millis() <= now;
+    let what = issuer.as_ref().map_or_else(
+        || format!("the token {id}"),
+        |issuer| format!("an external credential ({issuer})"),
     );
-    Problem::new(Code::CredentialExpiring, cause, next_step)
+    let next_step = match issuer {
+        Some(_) => "renew it at its issuer, and give it to that client".to_owned(),
+        None if has_expired => "give that client a new token, and restart it unless it reads the \
+                                token from a file; `kvs token create --ttl never` creates one that lasts"
+            .to_owned(),
+        None => format!("give that client a new token, and then run `kvs token revoke {id}`"),
+    };
+    let (code, state, ends) = if has_expired {
+        (Code::CredentialExpired, "has expired", "ended")
+    } else {
+        (Code::CredentialExpiring, "expires soon", "ends")
+    };
+    let (name, end) = (credential.name.as_str(), utc(end.millis().0));
+    let cause =
+        format!("the credential of a client {state}: {name:?} uses {what}, which {ends} at {end}");
+    Problem::new(code, cause, next_step)
 }
 
 fn of_enrolments(database: &Database) -> Vec<Problem> {

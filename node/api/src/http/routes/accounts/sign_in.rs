@@ -1,15 +1,19 @@
-//! `/api/sign-in`: how people sign in to the web console at an issuer of OpenID Connect.
+//! `/api/sign-in`: how people sign in to the web console and the command line at an issuer of OpenID Connect.
 
+use kvs_client::full::SignInRequest;
 use kvs_client::{SignInCode, SignIns, SignedIn};
 use kvs_runtime::auth::identities::ExternalAuthError;
+use kvs_runtime::node::accounts::AccountAdmin;
 
+use super::admin;
 use crate::http::handler::json_body;
-use crate::http::handler::response::json;
-use crate::http::openapi::describe::Description;
+use crate::http::handler::response::{json, no_content};
+use crate::http::openapi::describe::{Description, response_with};
 use crate::http::request::client_address::Transport;
 use crate::http::request::rate_limit;
 use crate::http::{Call, HandlerResult, Problem};
-use crate::operations::Denial;
+use crate::operations::write::check_writable;
+use crate::operations::{Denial, Error};
 
 /// `GET /api/sign-in`.
 pub(crate) async fn list(call: Call) -> HandlerResult {
@@ -19,30 +23,63 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
 
 pub(crate) fn describe_list(operation: Description) -> Description {
     operation
-        .summary("Lists the issuers where people can sign in to the web console")
+        .summary("Lists the issuers where people can sign in")
         .answers::<SignIns>(200, "The issuers that can be reached.")
 }
 
 /// `POST /api/sign-in`. A wrong code counts as invalid credentials.
 pub(crate) async fn exchange(call: Call) -> HandlerResult {
     call.query.finish()?;
-    let code: SignInCode = json_body::read(&call)?;
+    let request = json_body::read(&call)?;
     rate_limit::check_credentials(&call.node, call.client, None)?;
-    let signed_in = call.node.identities().sign_in(&code, call.database().now()).await;
-    let token = signed_in.map_err(|error| match error {
-        ExternalAuthError::Invalid(error) => Denial::Token(error).into(),
-        ExternalAuthError::Unreachable { reason, .. } => Problem::SignInFailed(reason),
-    });
     let count = |problem: &Problem| {
         rate_limit::count_credentials(&call.node, Transport::Network(call.client), None, problem);
     };
-    json(&SignedIn { token: token.inspect_err(count)? })
+    json(&SignedIn { token: token_for(&call, request).await.inspect_err(count)? })
+}
+
+async fn token_for(call: &Call, request: SignInRequest) -> Result<String, Problem> {
+    let SignInRequest { issuer, code, code_verifier, redirect_uri, login } = request;
+    let code = SignInCode { issuer, code, code_verifier, redirect_uri };
+    let (node, authenticator) = (&call.node, call.database().authenticator());
+    let now = call.database().now();
+    let problem = |error: ExternalAuthError| match error {
+        ExternalAuthError::Invalid(error) => Denial::Token(error).into(),
+        ExternalAuthError::Unreachable { reason, .. } => Problem::SignInFailed(reason),
+    };
+    let token = node.identities().sign_in(&code, now).await.map_err(problem)?;
+    // People must be able to sign in to a node that refuses writes, for example to repair it.
+    if !login || !authenticator.is_ready() || check_writable(node).is_err() {
+        return Ok(token);
+    }
+    let identity = node.identities().authenticate(&token, now).await.map_err(problem)?;
+    let (user, groups) = authenticator.ids_of(&identity.external, now).map_err(Denial::Token)?;
+    Ok(AccountAdmin::login_token(node, user, groups).await?.token)
 }
 
 pub(crate) fn describe_exchange(operation: Description) -> Description {
     operation
         .summary("Changes the code of an issuer into a token")
-        .takes_json::<SignInCode>()
+        .takes_json::<SignInRequest>()
         .answers::<SignedIn>(200, "The token.")
         .refuses(&[401, 422, 503])
+}
+
+/// `DELETE /api/sign-in`. It needs no scope. Other tokens may be shared, so they cannot end themselves.
+pub(crate) async fn end(call: Call) -> HandlerResult {
+    call.query.finish()?;
+    let token = call.caller.authenticated().map(|user| user.claims.jti);
+    let token = token.filter(|id| call.database().authenticator().login_groups(*id).is_some());
+    let token =
+        token.ok_or_else(|| Error::Content("the token is not from a sign-in".to_owned()))?;
+    check_writable(&call.node)?;
+    admin(&call).revoke_token(token).await?;
+    Ok(no_content())
+}
+
+pub(crate) fn describe_end(operation: Description) -> Description {
+    operation
+        .summary("Revokes the caller's token, which must come from a sign-in with `login`")
+        .answers_with(204, response_with("The token was revoked.", &[]))
+        .refuses(&[422, 507])
 }

@@ -1,11 +1,12 @@
 //! `/api/tokens`, and `/api/keys`, which sign them.
 
+use std::collections::BTreeMap;
+
 use http::StatusCode;
-use kvs_client::{
-    CreatedToken, NewToken as NewTokenBody, Page, RotateKeys, RotatedKeys, Token as TokenView,
-    TokenKey,
-};
+use kvs_client::full::{CreatedToken, KeyRotation, RevokedTokens, Token as TokenView};
+use kvs_client::{NewToken as NewTokenBody, Page, RotateKeys, TokenKey};
 use kvs_core::account::{Directory, Token};
+use kvs_core::token::is_lasting;
 use kvs_core::{TokenId, UnixMillis, UserId};
 use kvs_runtime::node::accounts::{AccountError, NewToken, find_user};
 
@@ -14,7 +15,7 @@ use crate::http::handler::response::{json, json_with_status, no_content};
 use crate::http::handler::{acks, json_body, ttl};
 use crate::http::openapi::describe::{Description, response_with, text};
 use crate::http::{Call, HandlerResult, Problem};
-use crate::operations::Error;
+use crate::operations::{Error, lasting};
 
 /// `GET /api/tokens`.
 pub(crate) async fn list(mut call: Call) -> HandlerResult {
@@ -42,18 +43,43 @@ pub(crate) fn describe_list(operation: Description) -> Description {
 pub(crate) async fn create(mut call: Call) -> HandlerResult {
     let acks = acks::of_parameter(&mut call).await?;
     let NewTokenBody { user, scopes, ttl } = json_body::read(&call)?;
-    let ttl = ttl.map(|text| ttl::parse(&text)).transpose();
+    let is_lasting = ttl.as_deref() == Some("never");
+    let ttl = ttl.filter(|_| !is_lasting).map(|text| ttl::parse(&text)).transpose();
     let new = NewToken {
         user: user.map(|text| existing_name("user", &text)).transpose()?,
         scopes: scopes.map(|texts| parse_scopes(&texts)).transpose()?,
         ttl: ttl.map_err(|reason| Error::Content(format!("ttl: {reason}")))?,
     };
-    let created = admin(&call).create_token(new).await?;
+    let created = if is_lasting {
+        let scopes = lasting::check(&call.caller, call.database().settings(), new.scopes)?;
+        admin(&call).create_lasting_token(new.user, scopes).await?
+    } else {
+        check_inherits_scopes(&call, &new)?;
+        admin(&call).create_token(new).await?
+    };
     let about =
         view(&call.database().authenticator().directory(), &created.record, call.database().now());
     let response =
         json_with_status(StatusCode::CREATED, &CreatedToken { token: created.token, about })?;
     Ok(acks::wait(&call, acks, response).await)
+}
+
+/// Refuses a caller's own token whose default scopes would be none, so that no later grant could make it work. Only the
+/// groups of an issuer let such a caller create tokens.
+fn check_inherits_scopes(call: &Call, new: &NewToken) -> Result<(), Error> {
+    let Some(caller) = call.caller.authenticated() else { return Ok(()) };
+    let directory = call.database().authenticator().directory();
+    let is_own = new.user.as_ref().is_none_or(|name| *name == caller.name);
+    let inherits = |user| !directory.scopes_of(user).intersection(&caller.rights.scopes).is_empty();
+    let user = directory.user_by_id(caller.rights.user, call.database().now());
+    if !is_own || new.scopes.is_some() || user.is_none_or(inherits) {
+        return Ok(());
+    }
+    Err(Error::Content(format!(
+        "this token could do nothing, because {} has scopes only through the groups of an identity \
+         provider; use `kvs login`, or add the user to a group with `kvs group add`",
+        caller.name
+    )))
 }
 
 pub(crate) fn describe_create(operation: Description) -> Description {
@@ -70,7 +96,7 @@ pub(crate) async fn read(call: Call, id: String) -> HandlerResult {
     let id = parse_id(&id)?;
     let now = call.database().now();
     let directory = call.database().authenticator().directory();
-    let token = directory.token(id, now).ok_or(AccountError::NoToken(id))?;
+    let token = directory.valid_token(id, now).ok_or(AccountError::NoToken(id))?;
     json(&view(&directory, token, now))
 }
 
@@ -96,6 +122,22 @@ pub(crate) fn describe_revoke(operation: Description) -> Description {
         .answers_with(204, response_with(revoked, &[]))
 }
 
+/// `DELETE /api/users/{name}/tokens`.
+pub(crate) async fn revoke_all(mut call: Call, name: String) -> HandlerResult {
+    let acks = acks::of_parameter(&mut call).await?;
+    let revoked = admin(&call).revoke_tokens_of(&existing_name("user", &name)?).await?;
+    let response = json(&revoked)?;
+    Ok(acks::wait(&call, acks, response).await)
+}
+
+pub(crate) fn describe_revoke_all(operation: Description) -> Description {
+    let revoked = "The tokens were revoked, including those that this node has no record of, and \
+                   those that other nodes create before they receive the revocation.";
+    acks::describe_without_default(operation)
+        .summary("Revokes all tokens of a user")
+        .answers::<RevokedTokens>(200, revoked)
+}
+
 fn parse_id(text: &str) -> Result<TokenId, Problem> {
     let unknown = |_malformed| AccountError::Unknown { what: "token", name: text.to_owned() };
     Ok(text.parse().map_err(unknown)?)
@@ -107,9 +149,12 @@ fn view(directory: &Directory, token: &Token, now: UnixMillis) -> TokenView {
         user: directory.user_by_id(token.user, now).map(|user| user.name.to_string()),
         user_id: UserId::uuid(token.user),
         scopes: token.scopes.clone().into(),
+        effective_scopes: Some(directory.effective_scopes(token, now).into()),
         kid: token.kid.to_string(),
         issued: token.issued_at.millis().0,
         expires: token.expires_at.millis().0,
+        lasting: is_lasting(token.issued_at, token.expires_at),
+        last_used: directory.token_details(token.id).last_used.map(|at| at.millis().0),
     }
 }
 
@@ -136,11 +181,19 @@ pub(crate) fn describe_list_keys(operation: Description) -> Description {
 pub(crate) async fn rotate_keys(mut call: Call) -> HandlerResult {
     let acks = acks::of_parameter(&mut call).await?;
     let RotateKeys { revoke_old } = json_body::read(&call)?;
+    let mut lasting_tokens = BTreeMap::new();
+    if revoke_old {
+        let directory = call.database().authenticator().directory();
+        for (user, _) in directory.lasting_tokens(call.database().now()) {
+            *lasting_tokens.entry(user.name.to_string()).or_default() += 1;
+        }
+    }
     let (kid, revoked) = admin(&call).rotate_key(revoke_old).await?;
     tracing::warn!(%kid, revoked = revoked.len(), "signing key created; it signs tokens once all members have it");
     let revoked = revoked.iter().map(ToString::to_string).collect();
-    let response =
-        json_with_status(StatusCode::CREATED, &RotatedKeys { kid: kid.to_string(), revoked })?;
+    let rotation =
+        KeyRotation { kid: kid.to_string(), revoked, lasting_tokens: Some(lasting_tokens) };
+    let response = json_with_status(StatusCode::CREATED, &rotation)?;
     Ok(acks::wait(&call, acks, response).await)
 }
 
@@ -150,6 +203,6 @@ pub(crate) fn describe_rotate_keys(operation: Description) -> Description {
     acks::describe_without_default(operation)
         .summary("Creates a new key to sign tokens")
         .takes_json::<RotateKeys>()
-        .answers::<RotatedKeys>(201, rotated)
+        .answers::<KeyRotation>(201, rotated)
         .refuses(&[422])
 }

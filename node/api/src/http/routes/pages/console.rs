@@ -96,14 +96,17 @@ pub(crate) fn describe_file(operation: Description) -> Description {
 }
 
 /// Returns a fingerprint that all nodes of a cluster share. It is a short hash, since the files of the console are public and
-/// the ids are not.
+/// the ids are not. The command line reads the name here too, so a named store answers without a console.
 fn store(call: &Call) -> HandlerResult {
-    check_enabled(call)?;
+    let name = call.database().settings().store_name.clone();
+    if name.is_none() {
+        check_enabled(call)?;
+    }
     let standalone = call.database().identity().node.uuid();
     let id = call.node.cluster().map_or(standalone, |cluster| cluster.id);
     let hash = blake3::hash(id.as_bytes()).to_hex();
     let fingerprint = &hash.as_str()[..8];
-    json(&serde_json::json!({ "fingerprint": fingerprint }))
+    json(&serde_json::json!({ "fingerprint": fingerprint, "store_name": name }))
 }
 
 fn check_enabled(call: &Call) -> Result<(), Problem> {

@@ -1,0 +1,66 @@
+//! The tokens of an edge's applications, and those of the edge itself.
+
+use kvs_client::Client;
+
+use super::{AUTH, DAY, Hub, SHOP, administrator, start_edge, until_status, until_value};
+use crate::cluster::lasting::{lasting_token, until_revoked};
+use crate::support::TestClock;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_application_keeps_its_token_while_its_edge_is_off_for_two_months() {
+    let hub = Hub::start("").await;
+    let clock = TestClock::new(hub.site.home(2, &hub.invite(SHOP)).with_settings(AUTH));
+    clock.set(0);
+    let edge = start_edge(&clock.home).await;
+    clock.home.run("user create till --scope read:catalog".split(' '));
+    let created = lasting_token(&clock.home);
+    edge.stop().await;
+    hub.clock.pass(62 * DAY);
+    clock.set(62 * DAY);
+    hub.put("catalog/price", "2").await;
+    let edge = start_edge(&clock.home).await;
+    let till = Client::new(&edge.url(), Some(&created.token)).unwrap();
+    until_value(&till, "catalog/price", Some("2")).await;
+    clock.home.run(["token", "revoke", &created.about.id.to_string()]);
+    until_revoked(&edge, &created.token).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn revoking_the_tokens_of_an_edge_locks_it_out_until_it_is_invited_again() {
+    let hub = Hub::start("").await;
+    let (home, edge) = hub.shop("").await;
+    hub.run("token revoke --user shop");
+    edge.stop().await;
+    let edge = home.start_ready().await;
+    until_status(&administrator(&home), |status| status.error.is_some()).await;
+    edge.stop().await;
+    hub.invite(SHOP);
+    start_edge(&home).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_list_shows_the_token_of_an_edge_with_its_prefixes() {
+    let hub = Hub::start("").await;
+    hub.invite("shop --pull catalog --pull prices");
+    let listed = hub.root.full().tokens(Some("shop")).await.unwrap().remove(0);
+    assert_eq!(listed.scopes, ["read", "write", "delete"]);
+    assert_eq!(listed.effective_scopes.unwrap(), ["read:catalog", "read:prices"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_edge_names_its_application_with_an_expired_token() {
+    let hub = Hub::start("").await;
+    let clock = TestClock::new(hub.site.home(2, &hub.invite(SHOP)).with_settings(AUTH));
+    clock.pass(0);
+    let edge = start_edge(&clock.home).await;
+    clock.home.run("user create till --scope read:catalog".split(' '));
+    let token = clock.home.run("token create --user till --ttl 1s".split(' '));
+    let till = Client::new(&edge.url(), Some(token.trim())).unwrap();
+    for attempt in 1..=3 {
+        clock.pass(attempt * 5_000);
+        assert_eq!(till.whoami().await.unwrap_err().status(), Some(401));
+    }
+    let problems = administrator(&clock.home).full().health().await.unwrap().problems.unwrap();
+    let found = problems.iter().find(|one| one.code == "credential-expired");
+    assert!(found.is_some_and(|one| one.cause.contains("\"till\"")), "{problems:?}");
+}
