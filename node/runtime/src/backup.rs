@@ -182,6 +182,15 @@ impl Backups {
         Ok(found)
     }
 
+    /// As [`Self::find`], but also without those that any node with this storage is pruning. That is never the newest.
+    #[doc(hidden)]
+    pub fn find_at(&self, now: UnixMillis) -> Result<Vec<Found>, BackupStorageError> {
+        let retention = self.plan.borrow().settings.backup_retention.into();
+        let mut found = self.find()?.into_iter();
+        let newest = found.next().into_iter();
+        Ok(newest.chain(found.filter(|older| !older.is_being_pruned(retention, now))).collect())
+    }
+
     /// The archive of a backup with its name and size, if it exists. Blocks.
     pub fn open_archive(
         &self,

@@ -46,6 +46,27 @@ async fn a_backup_is_created_listed_counted_in_metrics_and_deleted() {
 }
 
 #[tokio::test]
+async fn a_backup_that_is_being_pruned_is_not_listed_as_damaged() {
+    let node = TestNode::start();
+    let mut names = Vec::new();
+    for _backup in 0..2 {
+        node.call("POST /api/backups", &[], "").await.expect(202);
+        names.push(finished(&node).await["last_success"]["name"].as_str().unwrap().to_owned());
+        node.advance(std::time::Duration::from_hours(1));
+    }
+    let list = async || node.get("/api/backups").await.expect(200).json();
+    let target = list().await["target"].as_str().unwrap().to_owned();
+    for name in &names {
+        std::fs::remove_file(format!("{target}/{name}.tar.zst")).unwrap();
+    }
+    assert_eq!(list().await["backups"][1]["damaged"], "its data is missing");
+
+    node.advance(std::time::Duration::from_hours(7 * 24));
+    let left = list().await["backups"].as_array().unwrap().clone();
+    assert_eq!((left.len(), &left[0]["damaged"]), (1, &"its data is missing".into()));
+}
+
+#[tokio::test]
 async fn a_name_cannot_leave_the_backup_folder() {
     let node = TestNode::start();
     for name in ["x", "..%2F..%2Fetc", "%2e%2e", "kvs-0123456789ab-20231114T221320000Z"] {

@@ -18,6 +18,7 @@ use super::{BackupName, Manifest, ManifestError, encryption};
 
 /// In [`Found::manifest`], for an archive that is alone. That is no damage.
 const NO_MANIFEST: &str = "it has no manifest";
+const NO_DATA: &str = "its data is missing";
 
 /// A backup in a storage.
 #[derive(Debug)]
@@ -43,6 +44,12 @@ pub enum CatalogError {
 }
 
 impl Found {
+    /// Whether this is what retention leaves between deleting an archive and its manifest.
+    pub(super) fn is_being_pruned(&self, retention: Duration, now: UnixMillis) -> bool {
+        self.manifest.as_ref().is_err_and(|fault| fault == NO_DATA)
+            && self.name.time().is_some_and(|made| made <= now.before(retention))
+    }
+
     /// The backup as the API returns it.
     pub fn view(&self) -> Backup {
         let manifest = self.manifest.as_ref().ok();
@@ -86,7 +93,7 @@ pub(super) fn find_among(storage: &dyn BackupStorage, listed: Vec<storage::Store
             Some(manifest) => manifest.map_err(|error| error.to_string()),
         };
         let manifest = manifest.and_then(|manifest| {
-            let size = size.ok_or("its data is missing")?;
+            let size = size.ok_or(NO_DATA)?;
             match complete_size(storage, &name, is_encrypted, &manifest) {
                 Some(complete) if complete != size => {
                     Err(format!("its data has {size} bytes of {complete}"))

@@ -25,7 +25,8 @@ const CHUNK_BYTES: u64 = 256 << 10;
 /// `GET /api/backups`.
 pub(crate) async fn list(call: Call) -> HandlerResult {
     call.query.finish()?;
-    let found = run_blocking(&call.node, Backups::find).await?;
+    let now = call.database().now();
+    let found = run_blocking(&call.node, move |backups| backups.find_at(now)).await?;
     let target = call.node.backups().status().target;
     json(&BackupList { target, backups: found.iter().map(Found::view).collect() })
 }
