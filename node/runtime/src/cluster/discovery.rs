@@ -4,9 +4,11 @@
 //! the members of that time as seeds, and the first node has none. A node that restarts at a new address looks for them too,
 //! since they cannot find it. If it is a copy of a running member, the failure detector then notices both.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvs_config::POD_FILE;
 use kvs_core::SiteName;
 use kvs_core::engine::Input;
 use kvs_core::failure_detector::{Event, Liveness, NodeInfo};
@@ -44,6 +46,10 @@ impl Discovery {
     ) -> Self {
         let own = failure_detector.view().me.peer;
         let mut addresses = saved.at_start(own, &database.settings().seed_nodes).addresses;
+        // The operator's seed is the short name of a Service, which lists all peers, and which a copy in another namespace has too.
+        if saved.addresses.own != Some(own) && Path::new(POD_FILE).exists() {
+            addresses.peers.clear();
+        }
         // Release 0.2 has also saved the addresses of other sites.
         let own_site = members.site_of(database.identity().node);
         addresses
