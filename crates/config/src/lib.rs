@@ -28,6 +28,8 @@ mod value;
 #[cfg(test)]
 mod tests;
 
+#[doc(hidden)]
+pub use crate::memory::SCARCE_MEMORY;
 pub use crate::{
     address::{
         AdvertiseAddress, AdvertiseAddressError, Network, NetworkError, PEER_PORT_OFFSET, Seed,

@@ -9,6 +9,14 @@ const LEAF_BYTES: u64 = 22;
 const PROGRAM_BYTES: u64 = 24 * MIB;
 /// What the program and a few large requests need, together with a command such as `kvs export` in the same container.
 const RESERVED_BYTES: u64 = 128 * MIB;
+/// The least `block_cache` that holds 100,000 small values. A read that misses the cache takes three times as long.
+const USEFUL_CACHE_BYTES: u64 = 89 * MIB;
+/// The leaves of the smaller digest tree.
+const FEW_LEAVES: u32 = 65_536;
+
+/// Below this limit, in bytes, memory matters more than speed.
+#[doc(hidden)]
+pub const SCARCE_MEMORY: u64 = 1_024 * MIB;
 
 impl Settings {
     /// The memory of a node whose caches and buffers are full, without requests and without the indexes of its keys.
@@ -25,19 +33,25 @@ impl Settings {
 impl Effective {
     /// Lowers the defaults of `block_cache`, `write_buffer` and `queue_size` in equal proportion, so that all three and the
     /// digest tree take three fifths of what `limit` leaves beyond a reserve of 128 MiB. The rest is for what grows with them
-    /// and with the store: indexes, compactions and the allocator's gaps.
+    /// and with the store: indexes, compactions and the allocator's gaps. A cache that would be too small for the keys of an
+    /// ordinary store takes seven tenths instead of its proportion. Where memory is scarce, the default digest tree is the small one.
     ///
     /// No default grows with the limit, which in Kubernetes is often far above the memory that is reserved for a pod.
     pub fn fit_to_memory(&mut self, limit: u64) {
-        let is_default = ["block_cache", "write_buffer", "queue_size"]
-            .map(|name| *self.origin(name) == Origin::Default);
+        let [has_default_tree, is_default @ ..] =
+            ["digest_leaves", "block_cache", "write_buffer", "queue_size"]
+                .map(|name| *self.origin(name) == Origin::Default);
         let settings = &mut self.settings;
-        let share = limit.saturating_sub(RESERVED_BYTES) / 5 * 3;
-        let mut room = share.saturating_sub(settings.digest_bytes());
+        if has_default_tree && limit < SCARCE_MEMORY {
+            settings.digest_leaves = FEW_LEAVES;
+        }
+        let spare = limit.saturating_sub(RESERVED_BYTES);
+        let mut room = (spare / 5 * 3).saturating_sub(settings.digest_bytes());
+        let useful_cache = mebibytes((spare / 10 * 7).min(USEFUL_CACHE_BYTES));
         let usual = Settings::default();
-        // Each with its default, and the least that the settings allow.
+        // Each with its default, and the least that it gets.
         let sizes = [
-            (&mut settings.block_cache, usual.block_cache, Size::mib(8)),
+            (&mut settings.block_cache, usual.block_cache, useful_cache.max(Size::mib(8))),
             (&mut settings.write_buffer, usual.write_buffer, Size::mib(4)),
             (&mut settings.queue_size, usual.queue_size, settings.limits.batch_size),
         ];
@@ -55,8 +69,12 @@ impl Effective {
             return;
         }
         for (size, least) in defaults {
-            let mebibytes = size.as_bytes() / MIB * room / wanted;
-            *size = Size::mib(u16::try_from(mebibytes).unwrap_or(u16::MAX)).max(least);
+            *size = mebibytes(size.as_bytes() / MIB * room / wanted * MIB).max(least);
         }
     }
+}
+
+/// Rounds down to whole mebibytes.
+fn mebibytes(bytes: u64) -> Size {
+    Size::mib(u16::try_from(bytes / MIB).unwrap_or(u16::MAX))
 }

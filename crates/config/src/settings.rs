@@ -100,7 +100,7 @@ settings! {
             between(Duration::seconds(1), Duration::hours(1));
 
         /// Leaves of the digest tree, which is in memory. 1048576 need 22 MB and suit millions of keys; 65536
-        /// need 1.4 MB and suit small installations.
+        /// need 1.4 MB and suit small installations. The default is 65536 if the node has less than 1 GiB.
         digest_leaves: u32 = 1_048_576, one_of(&[65_536, 1_048_576]);
 
         /// Memory for data that was read from disk. Larger: fewer reads from disk. With `write_buffer`,

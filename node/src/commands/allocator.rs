@@ -1,16 +1,15 @@
 //! Makes the allocator return freed memory at once, where memory matters more than speed.
 
-use kvs_config::{Settings, Size};
+use kvs_config::{SCARCE_MEMORY, Settings, Size};
 use kvs_system::memory::allow_huge_pages;
 
 use super::with_run;
 
-/// Below this limit, memory matters more than speed.
-const SCARCE_BYTES: u64 = 1 << 30;
 /// The `block_cache` that `kvs edge join` sets.
 const SMALL_CACHE: Size = Size::mib(8);
 
-/// A node would take 12 MiB in huge pages before it has read its settings, and keep much of that as an edge.
+/// A node would take 12 MiB in huge pages before it has read its settings. Other commands leave them alone, since the programs
+/// that they start would inherit the ban.
 pub fn start_without_huge_pages() {
     if with_run(std::env::args_os().collect()).get(1).is_some_and(|command| command == "run") {
         allow_huge_pages(false);
@@ -20,7 +19,7 @@ pub fn start_without_huge_pages() {
 /// While large values are imported, the freed memory that the allocator keeps is about 70 MiB in the node and 40 MiB in the
 /// command, which ends a container of 256 MiB. Returning it at once makes such an import a fifth slower.
 pub fn fit_to_limit() {
-    if kvs_system::memory::limit().is_some_and(|limit| limit < SCARCE_BYTES) {
+    if kvs_system::memory::limit().is_some_and(|limit| limit < SCARCE_MEMORY) {
         kvs_allocator::return_memory_at_once();
     }
 }

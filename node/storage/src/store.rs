@@ -48,6 +48,12 @@ pub type OwnedRow = (Vec<u8>, Vec<u8>);
 pub trait Read {
     fn get(&self, column: Column, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError>;
 
+    /// As [`Self::get`], for a row that nobody is likely to read again.
+    #[doc(hidden)]
+    fn get_once(&self, column: Column, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+        self.get(column, key)
+    }
+
     /// The rows with `start <= key < end`, in the order of their keys' bytes.
     fn scan<'a>(&'a self, column: Column, start: &[u8], end: &[u8]) -> Box<dyn RowIterator + 'a>;
 

@@ -1,42 +1,21 @@
 //! How the process takes memory from the system, and how much it has.
 //!
-//! The allocator asks for huge pages. They make a busy node some percent faster, but it then takes and keeps memory in pieces
-//! of 2 MiB. That doubles the size of an empty node, and adds half to one whose caches are full. So a node gets them only
-//! while it has memory to spare.
+//! The allocator asks for huge pages. They make a busy node a few percent faster, but it then takes and keeps memory in pieces
+//! of 2 MiB, and the kernel goes on merging small pages while the node is idle. That doubles the size of a node with few keys,
+//! so a node does without them.
 
 mod limit;
 
 use std::fs;
-use std::ops::Range;
-use std::time::Duration;
 
 use kvs_config::Settings;
 
 pub use self::limit::limit;
 
-/// From this size on, what huge pages waste is a small part.
-const GROWN_BYTES: u64 = 80 << 20;
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Does without huge pages. The returned task allows them while the size of the process suits them.
-pub fn fit_to(settings: &Settings) -> impl Future<Output = ()> + use<> {
+/// Does without huge pages, whatever the settings are. The returned task has nothing left to do.
+pub fn fit_to(_settings: &Settings) -> impl Future<Output = ()> + use<> {
     allow_huge_pages(false);
-    let sizes = sizes_for_huge_pages(settings);
-    async move {
-        if sizes.is_empty() {
-            return;
-        }
-        loop {
-            allow_huge_pages(resident_bytes().is_some_and(|bytes| sizes.contains(&bytes)));
-            tokio::time::sleep(CHECK_INTERVAL).await;
-        }
-    }
-}
-
-/// They end at half of what the caches may take, so that the growth of these fills the pages that are already taken.
-fn sizes_for_huge_pages(settings: &Settings) -> Range<u64> {
-    let caches = settings.block_cache.as_bytes() + settings.write_buffer.as_bytes();
-    GROWN_BYTES..caches / 2
+    std::future::ready(())
 }
 
 /// Child processes inherit this.
@@ -75,18 +54,7 @@ fn parse_size(text: &str, name: &str) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use kvs_config::Size;
-
     use super::*;
-
-    #[test]
-    fn huge_pages_are_for_nodes_that_have_grown_and_have_memory_to_spare() {
-        let sizes = sizes_for_huge_pages(&Settings::default());
-        let are_allowed = [50, 150, 300].map(|mebibytes| sizes.contains(&(mebibytes << 20)));
-        assert_eq!(are_allowed, [false, true, false]);
-        let small = Settings { block_cache: Size::mib(16), ..Settings::default() };
-        assert!(sizes_for_huge_pages(&small).is_empty());
-    }
 
     #[test]
     fn resident_memory_is_parsed_from_the_process_status() {

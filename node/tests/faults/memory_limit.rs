@@ -70,6 +70,17 @@ fn largest_batch() -> Bytes {
     json!({ "items": (0..1_000).map(put).collect::<Vec<_>>() }).to_string().into()
 }
 
+/// Writes more small values than the row cache holds, in batches that are small enough to enter it.
+async fn fill_cache(url: &str, token: &str) {
+    let (client, mut random) = (reqwest::Client::new(), StdRng::seed_from_u64(2));
+    for batch in 0..600 {
+        let put = |at| json!({ "op": "put", "key": format!("{batch}/{at}"), "value": noise(&mut random, 256) });
+        let body = json!({ "items": (0..200).map(put).collect::<Vec<_>>() }).to_string();
+        let request = client.post(format!("{url}/kv/_batch")).bearer_auth(token).body(body);
+        assert_eq!(request.send().await.unwrap().status(), 200);
+    }
+}
+
 /// Returns the statuses, with 0 for a connection that broke.
 async fn upload(flood: Flood, url: &str, token: &str, batch: &Bytes) -> Vec<u16> {
     let http2 = || reqwest::Client::builder().http2_prior_knowledge().build().unwrap();
@@ -112,10 +123,10 @@ async fn work_quietly(url: &str, token: &str, requests: &mut u64) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root for a control group, and two minutes"]
+#[ignore = "needs root for a control group, and three minutes"]
 async fn a_small_node_survives_many_large_uploads_and_serves_a_quiet_user() {
     let (group, machine) = (Group::new(), Machine::new());
-    machine.configure("node1", "digest_leaves: 1048576\n");
+    machine.configure("node1", "");
     let mut node = group.start(&machine);
     node.line_with("freed memory is returned to the system at once");
     let url = format!("http://{}", machine.address("node1"));
@@ -126,6 +137,7 @@ async fn a_small_node_survives_many_large_uploads_and_serves_a_quiet_user() {
         machine.run(["user", "create", name, "--scope=read", "--scope=write", &server, &token]);
         machine.run(["token", "create", "--user", name, &server, &token]).trim().to_owned()
     });
+    fill_cache(&url, &quiet).await;
     let batch = largest_batch();
     for flood in [Flood::WithLength, Flood::Chunked, Flood::Http2Connections, Flood::Http2Streams] {
         let mut requests = 0;

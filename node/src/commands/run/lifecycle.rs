@@ -60,7 +60,6 @@ pub(super) async fn run(
             return Ok(());
         }
         let settings = reload.settings().clone();
-        let fitting_memory = kvs_system::memory::fit_to(&settings);
         // The port is first: if it is taken, the data directory is not touched.
         let server = Server::bind_again(&settings, port);
         let server = server.map_err(|error| instance.bind_failure(&error))?;
@@ -72,7 +71,6 @@ pub(super) async fn run(
 
         let running = start(&settings, platform, &server, &reload)?;
         let node = running.node.clone();
-        node.database().lifecycle().spawn_until_stop(fitting_memory);
         let shutdown = CancellationToken::new();
         let serving =
             node.database().lifecycle().spawn(server.serve(node.clone(), shutdown.clone()));

@@ -358,6 +358,10 @@ impl Store for RocksStore {
 
     fn sync(&self) -> Result<(), StoreError> {
         let sequence = self.sequence();
+        // The disk would be told to flush even without any new data.
+        if self.state.as_ref().is_some_and(|state| state.is_synced(sequence)) {
+            return Ok(());
+        }
         self.db.flush_wal(true).map_err(|error| self.failure(error))?;
         self.note_synced(sequence);
         Ok(())
@@ -538,6 +542,13 @@ impl Read for RocksSnapshot<'_> {
         self.snapshot
             .get_cf(self.store.family(column)?, key)
             .map_err(|error| self.store.read_error(error))
+    }
+
+    fn get_once(&self, column: Column, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+        let mut options = ReadOptions::default();
+        options.fill_cache(false);
+        let row = self.snapshot.get_cf_opt(self.store.family(column)?, key, options);
+        row.map_err(|error| self.store.read_error(error))
     }
 
     fn scan<'a>(&'a self, column: Column, start: &[u8], end: &[u8]) -> Box<dyn RowIterator + 'a> {

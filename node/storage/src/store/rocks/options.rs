@@ -21,11 +21,17 @@ const ZSTD_LEVEL: i32 = 1;
 /// Twice RocksDB's default of 4 KiB, which halves the index.
 const BLOCK_SIZE: usize = 8 << 10;
 
+/// What the row cache gets of the default `block_cache`. It holds about 130,000 small values.
+const USUAL_ROW_CACHE: usize = (256 << 20) / 3;
+
+/// Enough for the blocks that scans and compactions are reading, and for some values that are too large for the row cache.
+const LEAST_BLOCKS: usize = 6 << 20;
+
 /// Limits for memory and disk, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct RocksOptions {
-    /// Read cache: half for blocks, and a third for current rows. The rest is for the gaps that evictions leave in the
-    /// allocator's pages.
+    /// Read cache for blocks and for current rows. A sixth of it is for the gaps that evictions leave in the allocator's
+    /// pages.
     pub block_cache: usize,
     /// Memtables of all columns together.
     pub write_buffer: usize,
@@ -37,14 +43,19 @@ impl RocksOptions {
     /// For tools, which read a store once.
     pub const SMALL: Self = Self { block_cache: 8 << 20, write_buffer: 16 << 20, disk_reserve: 0 };
 
-    /// The part of `block_cache` for RocksDB's blocks.
-    pub(super) const fn blocks(&self) -> usize {
-        self.block_cache / 2
+    const fn caches(&self) -> usize {
+        self.block_cache / 6 * 5
     }
 
-    /// The part of `block_cache` for the row cache. By default, it holds about 130,000 small values.
-    pub(super) const fn row_cache(&self) -> usize {
-        self.block_cache / 3
+    /// The part of `block_cache` for RocksDB's blocks: half of it, which a large store needs. A cache below the default size
+    /// gives up its blocks first, since a read of a cached row is twice as fast as one of a cached block.
+    pub(super) fn blocks(&self) -> usize {
+        self.caches().saturating_sub(USUAL_ROW_CACHE).max(LEAST_BLOCKS).min(self.block_cache / 2)
+    }
+
+    /// The part of `block_cache` for the row cache.
+    pub(super) fn row_cache(&self) -> usize {
+        self.caches().saturating_sub(self.blocks())
     }
 
     pub(super) fn database(&self) -> Options {
@@ -118,5 +129,19 @@ impl RocksOptions {
         family.set_bottommost_compression_options(-14, ZSTD_LEVEL, 0, 0, true);
         family.set_level_compaction_dynamic_level_bytes(true);
         family
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_small_cache_is_mostly_for_rows() {
+        let divided = [8, 89, 130, 256, 1_024].map(|mebibytes| {
+            let options = RocksOptions { block_cache: mebibytes << 20, ..RocksOptions::SMALL };
+            [options.row_cache(), options.blocks()].map(|bytes| (bytes + (1 << 19)) >> 20)
+        });
+        assert_eq!(divided, [[3, 4], [68, 6], [85, 23], [85, 128], [341, 512]]);
     }
 }

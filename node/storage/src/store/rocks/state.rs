@@ -55,6 +55,10 @@ impl StateFile {
         self.lock().current.clone()
     }
 
+    pub(super) fn is_synced(&self, sequence: u64) -> bool {
+        self.lock().current.sequence >= sequence
+    }
+
     /// Notes that all changes up to `sequence` are on disk.
     pub(super) fn synced(&self, sequence: u64) {
         let mut states = self.lock();

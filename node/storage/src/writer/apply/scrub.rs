@@ -89,6 +89,7 @@ struct Findings {
     next: ScrubPosition,
 }
 
+/// Its reads fill no cache. They pass over the whole store, and would make an idle node as large as a busy one.
 struct Inspector<'a> {
     store: &'a dyn Read,
     key: &'a DigestKey,
@@ -105,7 +106,7 @@ impl Inspector<'_> {
 
     /// Checks that records are in the index. After the last one, the next scrub begins at the first again.
     fn inspect_data(&self, from: &[u8], batch: &mut Batch) -> Result<(u64, Vec<u8>), StoreError> {
-        let mut data = self.store.scan(Column::Data, from, &[0xff]);
+        let mut data = self.store.scan_once(Column::Data, from, &[0xff]);
         let mut repaired = 0;
         let mut next = Vec::new();
         for _ in 0..ROWS {
@@ -117,7 +118,7 @@ impl Inspector<'_> {
             let Ok((_, head)) = codec::decode_row_head(value) else { continue };
             let index = rows::digest_index(self.key.position(row_key), row_key);
             let entry = VersionRef::from(&head).to_bytes();
-            if self.store.get(Column::DigestIndex, &index)?.as_deref() != Some(&entry) {
+            if self.store.get_once(Column::DigestIndex, &index)?.as_deref() != Some(&entry) {
                 batch.put(Column::DigestIndex, &index, &entry);
                 repaired += 1;
             }
@@ -135,7 +136,7 @@ impl Inspector<'_> {
     ) -> Result<(u64, [Summary; FANOUT]), StoreError> {
         let (start, end) = DigestTree::range(depth.saturating_sub(1), node);
         let end = end.map_or(vec![0xff; 9], |end| end.0.to_be_bytes().to_vec());
-        let mut index = self.store.scan(Column::DigestIndex, &start.0.to_be_bytes(), &end);
+        let mut index = self.store.scan_once(Column::DigestIndex, &start.0.to_be_bytes(), &end);
         let (mut repaired, mut leaves) = (0, [Summary::default(); FANOUT]);
         while let Some((row_key, value)) = index.next()? {
             let Some((position, record)) = row_key.split_first_chunk() else { continue };
@@ -158,7 +159,7 @@ impl Inspector<'_> {
 
 /// The right index entry for a record. `None` if it does not exist or cannot be decoded.
 fn entry_of(store: &dyn Read, record: &[u8]) -> Result<Option<VersionRef>, StoreError> {
-    let value = store.get(Column::Data, record)?;
+    let value = store.get_once(Column::Data, record)?;
     let head = value.and_then(|value| codec::decode_row_head(&value).ok());
     Ok(head.map(|(_, head)| VersionRef::from(&head)))
 }
@@ -173,6 +174,7 @@ fn leaf_below(position: TreePosition, depth: u32) -> usize {
 mod tests {
     use super::*;
     use crate::digest;
+    use crate::store::{RocksOptions, RocksStore};
     use crate::writer::apply::tests::Fixture;
 
     /// Enough steps to check everything once. In each, the snapshot must show whether there is something to repair.
@@ -202,6 +204,31 @@ mod tests {
     fn a_correct_index_is_not_changed() {
         let (fixture, digest) = filled();
         assert_eq!(scrub(&fixture, &digest), Scrubbed::default());
+    }
+
+    #[test]
+    fn a_check_leaves_the_block_cache_empty() {
+        let (fixture, digest) = filled();
+        let folder = tempfile::tempdir().unwrap();
+        let store = RocksStore::open(folder.path(), &RocksOptions::SMALL).unwrap();
+        let mut batch = Batch::default();
+        for column in [Column::Data, Column::DigestIndex] {
+            let mut rows = fixture.store.scan(column, &[], &[0xff; 9]);
+            while let Some((row_key, value)) = rows.next().unwrap() {
+                batch.put(column, row_key, value);
+            }
+        }
+        store.write(&batch, Flush::Later).unwrap();
+        store.compact(Column::Data).and_then(|()| store.compact(Column::DigestIndex)).unwrap();
+        let cached = || store.sizes().into_iter().find(|(name, _)| *name == "block_cache");
+        let (before, mut at) = (cached(), ScrubPosition::default());
+        for _ in 0..FANOUT {
+            let inspector = Inspector { store: &*store.snapshot(), key: &fixture.key };
+            at = inspector.inspect(digest.depth(), &at).unwrap().next;
+        }
+        assert_eq!(cached(), before);
+        store.scan(Column::Data, &[], &[0xff]).next().unwrap();
+        assert_ne!(cached(), before);
     }
 
     #[test]
