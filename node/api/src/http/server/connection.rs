@@ -236,7 +236,7 @@ async fn serve_requests(
         // In this order: the timeout depends on what the connection has read.
         biased;
         // Errors of a connection only concern its client.
-        _ended = connection.as_mut() => return,
+        _ended = OnWake::new(connection.as_mut()) => return,
         () = end => {}
         () = no_request => {}
     }
