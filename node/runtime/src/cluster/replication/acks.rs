@@ -2,12 +2,13 @@
 //!
 //! Members apply what they are sent without a flush. One that is asked to confirm waits until it has this
 //! node's writes up to a timestamp, flushes, and returns how far it is. One request at a time goes to each
-//! member, so that many writes share a flush.
+//! member, so that many writes share a flush, and at first only to the [fastest](pace) members.
 //!
 //! For another site, its gateway confirms, and the gateway of this site passes the request on. Such requests overlap, so
 //! that a write waits for only one round trip.
 
 mod answer;
+mod pace;
 mod request;
 
 use std::collections::HashMap;
@@ -23,6 +24,7 @@ use kvs_network::peer::PeerRoute;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
+use self::pace::Pace;
 use self::request::{ConfirmRequest, read_timestamp};
 use super::{EngineHandle, PeerConnections};
 use crate::database::Database;
@@ -96,6 +98,7 @@ struct Progress {
     confirmed: Timestamp,
     wanted: Timestamp,
     is_asked: bool,
+    pace: Pace,
 }
 
 impl Acks {
@@ -116,6 +119,7 @@ impl Acks {
         let deadline = started + limit;
         let mut confirmed = self.confirmed.subscribe();
         let mut retry = pin!(sleep_until(deadline.min(started + RETRY)));
+        let mut ask_all_at = None;
         loop {
             confirmed.mark_unchanged();
             let coverage = self.engine.latest().coverage.clone();
@@ -124,9 +128,18 @@ impl Acks {
             if copies.are_at_least(needed) || Instant::now() >= deadline {
                 return members;
             }
-            if needed.nodes > 1 {
-                for target in coverage.confirming.iter().copied() {
-                    self.ask(database, Path { target, gateway: None }, up_to);
+            match ask_all_at {
+                _ if needed.nodes <= 1 => {}
+                None => {
+                    let patience = self.ask_first(database, &coverage, needed.nodes - 1, up_to);
+                    let at = *ask_all_at.insert(started + patience);
+                    retry.as_mut().reset(deadline.min(at));
+                }
+                Some(at) if Instant::now() < at => {}
+                Some(_) => {
+                    for target in coverage.confirming.iter().copied() {
+                        self.ask(database, Path { target, gateway: None }, up_to);
+                    }
                 }
             }
             // Other sites stand in for members of this one only if these are too few or slow.
@@ -154,6 +167,21 @@ impl Acks {
             local: coverage.site_members.iter().copied().filter(has_it).collect(),
             remote: coverage.links.iter().map(|link| link.remote_gateway).filter(has_it).collect(),
         }
+    }
+
+    /// Asks enough members of this site for so many confirmations, and returns how long to wait for them.
+    fn ask_first(
+        self: &Arc<Self>,
+        database: &Database,
+        coverage: &Coverage,
+        needed: usize,
+        up_to: Timestamp,
+    ) -> Duration {
+        let pace_of = |id: &NodeId| (*id, self.lock().get(id).copied().unwrap_or_default().pace);
+        let members = coverage.confirming.iter().map(pace_of);
+        let (chosen, patience) = pace::first_to_ask(members, needed, Instant::now());
+        chosen.for_each(|target| self.ask(database, Path { target, gateway: None }, up_to));
+        patience
     }
 
     /// Asks a member to confirm, unless it is asked already: then it is asked again later.
@@ -184,6 +212,7 @@ impl Acks {
             let Ok(up_to) = reply else { continue };
             let mut peers = self.lock();
             let progress = peers.entry(path.target).or_default();
+            progress.pace.note_reply(up_to.flatten().is_some(), Instant::now());
             let Some(up_to) = up_to.flatten() else {
                 // A request that still waits asks again.
                 progress.is_asked = false;
@@ -209,6 +238,9 @@ impl Acks {
         let mut peers = self.lock();
         let progress = peers.entry(peer).or_default();
         progress.is_asked = progress.confirmed < progress.wanted;
+        if progress.is_asked {
+            progress.pace.note_request(Instant::now());
+        }
         progress.is_asked.then_some(progress.wanted)
     }
 
