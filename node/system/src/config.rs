@@ -115,6 +115,12 @@ pub fn variable(name: &str) -> Result<String, std::env::VarError> {
     std::env::var(name)
 }
 
+/// Whether this process runs in a pod of Kubernetes, which sets this variable in every container.
+#[doc(hidden)]
+pub fn is_in_kubernetes() -> bool {
+    std::env::var_os("KUBERNETES_SERVICE_HOST").is_some()
+}
+
 /// Returns the variables of AWS.
 pub fn aws_variables() -> Vec<(String, String)> {
     let text = |os: std::ffi::OsString| os.into_string().ok();

@@ -4,11 +4,9 @@
 //! the members of that time as seeds, and the first node has none. A node that restarts at a new address looks for them too,
 //! since they cannot find it. If it is a copy of a running member, the failure detector then notices both.
 
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_config::POD_FILE;
 use kvs_core::SiteName;
 use kvs_core::engine::Input;
 use kvs_core::failure_detector::{Event, Liveness, NodeInfo};
@@ -16,6 +14,7 @@ use kvs_core::members::MemberRecords;
 use kvs_core::wire::{KEEPING_PROTOCOL, PRESENCE_PROTOCOL};
 use kvs_network::failure_detector::FailureDetector;
 use kvs_storage::local::cluster::{PeerAddresses, Surroundings};
+use kvs_system::config::is_in_kubernetes;
 use tokio::sync::broadcast::error::RecvError;
 
 use super::waiting::silent_seeds;
@@ -45,11 +44,8 @@ impl Discovery {
         members: MemberRecords,
     ) -> Self {
         let own = failure_detector.view().me.peer;
-        let mut addresses = saved.at_start(own, &database.settings().seed_nodes).addresses;
-        // The operator's seed is the short name of a Service, which lists all peers, and which a copy in another namespace has too.
-        if saved.addresses.own != Some(own) && Path::new(POD_FILE).exists() {
-            addresses.peers.clear();
-        }
+        let seeds = &database.settings().seed_nodes;
+        let mut addresses = saved.at_start(own, seeds, is_in_kubernetes()).addresses;
         // Release 0.2 has also saved the addresses of other sites.
         let own_site = members.site_of(database.identity().node);
         addresses

@@ -48,12 +48,11 @@ impl Surroundings {
     /// Those of a node that starts at `own`. It keeps its peers, unless it has both another address and other seeds, as
     /// copies of all disks have that are to form a cluster of their own.
     ///
-    /// A Service of Kubernetes lists all peers, and has the same name for a copy in another Kubernetes cluster.
+    /// In a pod, a new address is enough. Its seed is a Service, which lists all peers, and which has the same name for a
+    /// copy in another namespace or Kubernetes cluster.
     #[must_use]
-    pub fn at_start(&self, own: SocketAddr, seeds: &[String]) -> Self {
-        let is_service = |seed: &String| seed.split(['.', ':']).skip(2).any(|label| label == "svc");
-        let keeps_peers =
-            self.addresses.own == Some(own) || self.seeds == seeds && !seeds.iter().any(is_service);
+    pub fn at_start(&self, own: SocketAddr, seeds: &[String], is_in_pod: bool) -> Self {
+        let keeps_peers = self.addresses.own == Some(own) || self.seeds == seeds && !is_in_pod;
         let peers = if keeps_peers { self.addresses.peers.clone() } else { BTreeMap::new() };
         Self { addresses: PeerAddresses { own: Some(own), peers }, seeds: seeds.to_vec() }
     }
@@ -221,21 +220,23 @@ mod tests {
     use crate::store::MemoryStore;
 
     #[test]
-    fn a_node_forgets_its_peers_only_at_a_new_address_with_other_seeds_or_a_service() {
+    fn a_node_forgets_its_peers_only_at_a_new_address_with_other_seeds_or_in_a_pod() {
         let [old, new, peer] = [1, 2, 3].map(|host| SocketAddr::from(([10, 0, 0, host], 9080)));
         let peers = BTreeMap::from([(NodeId::new(Uuid::new_v4()), peer)]);
         let list = |seeds: &str| seeds.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
-        for (before, own, seeds, is_kept) in [
-            ("", new, "", true),
-            ("db1:8080", new, "db1:8080", true),
-            ("db1:8080", old, "db2:8080", true),
-            ("db1:8080", new, "copy1:8080", false),
-            ("db-peers.shop.svc:8080", new, "db-peers.shop.svc:8080", false),
+        for (before, own, seeds, is_in_pod, is_kept) in [
+            ("", new, "", false, true),
+            ("db1:8080", new, "db1:8080", false, true),
+            ("db1:8080", old, "db2:8080", false, true),
+            ("db1:8080", new, "copy1:8080", false, false),
+            ("db-peers:8080", old, "db-peers:8080", true, true),
+            ("db-peers:8080", new, "db-peers:8080", true, false),
         ] {
             let store = MemoryStore::default();
             let addresses = PeerAddresses { own: Some(old), peers: peers.clone() };
             Surroundings { addresses, seeds: list(before) }.save(&store).unwrap();
-            let started = Surroundings::read(&store).unwrap().at_start(own, &list(seeds));
+            let started =
+                Surroundings::read(&store).unwrap().at_start(own, &list(seeds), is_in_pod);
             assert_eq!(started.addresses.peers == peers, is_kept, "{before} {own} {seeds}");
         }
     }
