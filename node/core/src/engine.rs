@@ -15,6 +15,7 @@
 //! - [`follow_logs`]: following the logs of peers.
 //! - [`received`]: decoding and checking the versions that peers send.
 //! - [`rounds`]: how often a node syncs and purges.
+//! - [`rest`]: why an idle node leaves its disk alone.
 //! - [`coverage`]: what this node has seen of each node's writes.
 //! - [`sessions`]: checkpoints, and syncs for requests that wait.
 //! - [`stage`]: the stages of a start, which the next three files implement.
@@ -54,6 +55,7 @@ mod peer_clocks;
 mod readiness;
 mod received;
 mod responder;
+mod rest;
 mod rounds;
 mod separation;
 mod sessions;
@@ -73,7 +75,7 @@ use std::time::Duration;
 use crate::id::NodeId;
 use crate::members::{MemberRecords, MemberState};
 use crate::seen::LogInterval;
-use crate::watermarks::WatermarkTracker;
+use crate::watermarks::{WatermarkTracker, sync_point};
 use crate::wire::{Hello, PeerRequest, PeerResponse, RunId};
 
 pub use crate::timekeeper::Now;
@@ -104,6 +106,7 @@ use founding::Founding;
 use initiator::RunningSync;
 use peer::{Peer, ReportedIssue, SyncPriority};
 use received::{check_timestamp, contains_members, decode_versions};
+use rest::Rest;
 use sessions::{Checkpoints, origins};
 use sites::Sites;
 use stage::{SourceRequests, Stage};
@@ -146,6 +149,7 @@ pub struct Engine {
     next_sync_at: Duration,
     checkpoints: Option<Checkpoints>,
     coverage: Coverage,
+    rest: Rest,
     /// When the only member next advances its watermark by its own clock. Separate from `next_sync_at`,
     /// which a search for a peer to sync with moves on even if there is none.
     next_single_member_advance_at: Duration,
@@ -215,6 +219,7 @@ impl Engine {
             next_sync_at: Duration::ZERO,
             checkpoints: None,
             coverage,
+            rest: Rest::new(initialized),
             next_single_member_advance_at: now.uptime + first_advance,
             has_compared_clock: false,
             last_contact_at: None,
@@ -244,6 +249,7 @@ impl Engine {
         self.last_step_at = now.uptime;
         self.tracker.limit_purging(now.time.after(self.config.max_clock_drift));
         if !self.stopped {
+            self.note_changes(now, host);
             let written = self.write_page(host);
             let done = written
                 .and(self.handle_input(input, now, host))
@@ -333,6 +339,7 @@ impl Engine {
             }
             Input::SessionWaits(missing) => self.search_for(&missing, now),
             Input::SyncAll => {
+                self.rest.wake();
                 for peer in self.peers.values_mut() {
                     peer.sync_priority = SyncPriority::Requested;
                     peer.next_sync_at = now.uptime;
@@ -364,6 +371,7 @@ impl Engine {
         if self.stopped || self.is_withdrawn() {
             return Ok(());
         }
+        self.note_changes(now, host);
         self.note_clock_comparison();
         self.advance_stage(now, random, host)?;
         self.advance_sites(now, random, host)?;
@@ -411,8 +419,14 @@ impl Engine {
         // A node that has just founded or restored its cluster has not checked its clock yet, and sessions wait for this.
         self.note_clock_comparison();
         self.next_single_member_advance_at = now.uptime + self.config.sync_interval;
-        let clock = host.advance_clock(self.compared_timestamp(now))?;
-        self.tracker.advance_replicated(&self.members, clock);
+        let proven = self.tracker.published(self.config.node);
+        let wanted = self.wanted_clock(proven, now, host);
+        // Writes advance the clock too, and need no proof.
+        if proven < Some(sync_point(wanted)) {
+            let clock = host.advance_clock(wanted)?;
+            self.tracker.advance_replicated(&self.members, clock);
+        }
+        self.advance_recently_replicated(now);
         self.save_sync(host)
     }
 
@@ -439,7 +453,9 @@ impl Engine {
     /// crash, a store that has purged must not claim older tombstones.
     fn purge<H: Host>(&mut self, host: &mut H) -> Result<(), H::Error> {
         host.apply(Vec::new(), &[LocalStateUpdate::Watermarks(self.tracker.saved())])?;
-        host.purge(self.tracker.purge_horizon())
+        host.purge(self.tracker.purge_horizon())?;
+        self.rest.purged_up_to = self.tracker.purge_horizon();
+        Ok(())
     }
 
     const fn time_in_phase(&self, now: Now) -> Duration {

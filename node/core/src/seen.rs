@@ -10,6 +10,7 @@
 //! Laws, each tested: what is covered is exactly what was added; the order of adding does not matter.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -23,6 +24,13 @@ const MAX_INTERVALS: usize = 1_024;
 const MAX_ENCODED_INTERVALS: usize = 32;
 /// The same for all nodes together, though each keeps its last one. A cursor has to fit into a URL or a header.
 const MAX_ENCODED_TOTAL: usize = 96;
+/// A watermark may lie within a batch, whose timestamps are consecutive and can reach into the next millisecond.
+#[doc(hidden)]
+pub const BATCH_SPAN: Duration = Duration::from_millis(2);
+/// A watermark may pass a new key whose latest version is left to the log of a member. If that log has not brought a write by
+/// this time, the member has lost it.
+#[doc(hidden)]
+pub const LOG_DELAY: Duration = Duration::from_mins(1);
 
 /// The tag of a node's checkpoints (`engine/sessions.rs`) from the tag of the node, and the reverse.
 #[must_use]

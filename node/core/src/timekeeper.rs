@@ -40,6 +40,13 @@ pub fn tolerance(max_clock_drift: Duration) -> Duration {
     (max_clock_drift / 4).max(Duration::from_secs(1))
 }
 
+/// For how long an idle node saves neither its time nor a new proof. A crash can delay deletion by as much, and a cursor can
+/// be as much older than its reader thinks.
+#[doc(hidden)]
+pub fn longest_rest(tombstone_retention: Duration) -> Duration {
+    (tombstone_retention / 10).min(Duration::from_mins(30))
+}
+
 /// What a node starts with.
 #[derive(Clone, Debug, Default)]
 pub struct Start {
@@ -57,6 +64,27 @@ pub struct SavedTime {
     safe: SafeTime,
     timestamps: timestamps::Saved,
     misdated: Misdated,
+    #[serde(skip)]
+    uptime: Duration,
+}
+
+impl SavedTime {
+    /// The date that a write would have got when this was saved.
+    #[doc(hidden)]
+    pub const fn date(&self) -> UnixMillis {
+        self.timestamps.dated
+    }
+
+    /// Whether a `later` state has to be saved: more has happened than that less time than `rest` has passed.
+    /// The rest is shorter after a start, so that a node that crashes again and again keeps a fifth of its running time.
+    #[doc(hidden)]
+    pub fn is_outdated_by(&self, later: &Self, rest: Duration) -> bool {
+        let passed = later.safe.running.saturating_sub(self.safe.running);
+        passed >= rest.min(self.uptime * 4)
+            || later.misdated != self.misdated
+            || !later.safe.continues(&self.safe)
+            || !later.timestamps.continues(self.timestamps, passed)
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -76,10 +104,11 @@ impl Timekeeper {
     pub fn new(start: Start, wall: UnixMillis) -> Self {
         let Start { max_clock_drift, is_edge, last_timestamp, purge_horizon, saved } = start;
         let last = last_timestamp.millis();
-        let SavedTime { safe, timestamps, misdated } = saved.unwrap_or_else(|| SavedTime {
+        let SavedTime { safe, timestamps, misdated, .. } = saved.unwrap_or_else(|| SavedTime {
             safe: SafeTime::after(last),
             timestamps: timestamps::Saved::default(),
             misdated: Misdated::default(),
+            uptime: Duration::ZERO,
         });
         Self {
             max_clock_drift,
@@ -170,12 +199,12 @@ impl Timekeeper {
 
     /// As of the last reading.
     pub fn to_saved(&self) -> SavedTime {
+        let uptime = self.last.map_or(Duration::ZERO, |now| now.uptime);
         SavedTime {
             safe: self.safe.clone(),
-            timestamps: self
-                .timestamps
-                .to_saved(self.last.map_or(Duration::ZERO, |now| now.uptime)),
+            timestamps: self.timestamps.to_saved(uptime),
             misdated: self.misdated.clone(),
+            uptime,
         }
     }
 }

@@ -33,6 +33,11 @@ pub fn sync_point(clock: Timestamp) -> Timestamp {
     Timestamp::at(clock.millis().before(IN_FLIGHT))
 }
 
+/// An id that no node has. Lists of proofs keep notes about `node` under it, which earlier releases ignore.
+pub(crate) fn note_id(node: NodeId) -> NodeId {
+    NodeId::from_bytes(node.as_bytes().map(|byte| !byte))
+}
+
 /// The state of its sender that every message between nodes carries: 32 bytes. With it, a node that
 /// became stale is refused at its next message, before it can bring deleted keys back.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -223,6 +228,15 @@ impl WatermarkTracker {
         self.saved.relayed.get(&member).copied().unwrap_or_default()
     }
 
+    /// The time of the last sync before a clean stop, which may have proven nothing new.
+    pub(crate) fn last_sync(&self) -> Option<Timestamp> {
+        self.relayed(note_id(self.me)).received_up_to
+    }
+
+    pub(crate) fn note_last_sync(&mut self, timestamp: Timestamp) {
+        self.saved.relayed.entry(note_id(self.me)).or_default().received_up_to = Some(timestamp);
+    }
+
     /// The proofs for a peer, without those about the two nodes themselves.
     pub fn proofs(&self, members: &MemberRecords, peer: NodeId) -> Proofs {
         let proof = |node| Proof {
@@ -372,7 +386,7 @@ impl WatermarkTracker {
     }
 
     /// The `replicated_up_to` that a member has published for the present list.
-    fn published(&self, node: NodeId) -> Option<Timestamp> {
+    pub(crate) fn published(&self, node: NodeId) -> Option<Timestamp> {
         if node == self.me {
             return self.saved.published_list.map(|_| self.saved.replicated_up_to);
         }
@@ -386,9 +400,18 @@ impl WatermarkTracker {
     /// The member that keeps the horizon from rising: the one with the least `replicated_up_to`, or
     /// one that has published none.
     pub fn purge_blocker(&self, members: &MemberRecords) -> Option<NodeId> {
+        self.blocker_by(members, |node| self.received_up_to(node))
+    }
+
+    /// [`Self::purge_blocker`], with another [`Self::received_up_to`].
+    pub(crate) fn blocker_by(
+        &self,
+        members: &MemberRecords,
+        received_up_to: impl Fn(NodeId) -> Option<Timestamp>,
+    ) -> Option<NodeId> {
         // Members that wait for a missing one have published no more than it has.
         let progress =
-            |node: &NodeId| (self.published(*node), *node == self.me, self.received_up_to(*node));
+            |node: &NodeId| (self.published(*node), *node == self.me, received_up_to(*node));
         members.joined().map(|member| member.node).min_by_key(progress)
     }
 

@@ -45,7 +45,9 @@ use crate::site::SiteName;
 use crate::watermarks::{Proofs, Watermarks};
 
 /// The newest version of this protocol that this build supports.
-pub const PROTOCOL: u16 = 6;
+pub const PROTOCOL: u16 = 7;
+/// The first version in which the syncs of idle nodes need not advance their clocks.
+pub(crate) const REST_PROTOCOL: u16 = 7;
 /// The first version with [`Forwarded::Health`] and [`LinkState::Refused`].
 pub const HEALTH_PROTOCOL: u16 = 6;
 /// The first version with [`Forwarded::Presence`] and [`Refusal::OtherSite`].

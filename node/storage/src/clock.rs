@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use kvs_core::UnixMillis;
-use kvs_core::timekeeper::{Now, OtherClocks, Reading, Start, Timekeeper};
+use kvs_core::timekeeper::{Now, OtherClocks, Reading, SavedTime, Start, Timekeeper};
 use kvs_system::time::Clock;
 
 use crate::local;
@@ -54,8 +54,13 @@ impl NodeClock {
 
     /// The row of `local` with what outlasts a restart.
     pub fn to_row(&self) -> OwnedRow {
+        local::time_row(&self.to_saved())
+    }
+
+    #[doc(hidden)]
+    pub fn to_saved(&self) -> SavedTime {
         self.read();
-        local::time_row(&self.with_keeper(|keeper, _| keeper.to_saved()))
+        self.with_keeper(|keeper, _| keeper.to_saved())
     }
 
     /// The clocks are read under the lock, so that readings reach the keeper in their order.

@@ -200,6 +200,13 @@ pub fn purge_horizon(store: &dyn Read) -> Result<Option<Timestamp>, StoreError> 
     Ok(read_number(store, local::PURGE_HORIZON)?.map(Timestamp::from_bits))
 }
 
+/// Whether a record that is not purged was deleted or has expired in this time, without its end. In doubt, there is one.
+#[doc(hidden)]
+pub fn has_absences(store: &dyn Read, from: Timestamp, until: Timestamp) -> bool {
+    let (start, end) = (rows::timed(from, &[]), rows::timed(until, &[]));
+    from < until && !matches!(store.scan(Column::ByAbsenceTime, &start, &end).next(), Ok(None))
+}
+
 pub fn retentions(store: &dyn Read) -> Result<Retentions, StoreError> {
     Ok(read_json(store, local::RETENTIONS)?.unwrap_or_default())
 }

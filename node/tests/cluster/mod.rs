@@ -21,6 +21,7 @@ mod faulty;
 mod fields;
 mod followers;
 mod formation;
+mod idle;
 mod lasting;
 mod many_members;
 mod metrics;

@@ -13,7 +13,7 @@ use kvs_core::engine::{Config, Effect, Engine, Input, Now, PeerCheck, ServedRequ
 use kvs_core::id::NodeTag;
 use kvs_core::seen::Interval;
 use kvs_core::session::Holdings;
-use kvs_core::timekeeper::{self, Reading, Timekeeper};
+use kvs_core::timekeeper::{self, Reading, SavedTime, Timekeeper};
 use kvs_core::wire::{EncodedVersion, LogPosition, PeerRequest};
 use kvs_core::{Format, NodeId, Timestamp, UnixMillis, VersionId};
 use kvs_node::cluster::replication::log_stream::read_log;
@@ -164,8 +164,9 @@ pub(crate) struct Running {
     pub(crate) host: NodeHost<Inline>,
     pub(crate) engine: Engine,
     log_epochs: LogEpochs,
-    /// The uptime at which the timekeeper was last saved.
-    saved_at: Duration,
+    /// The uptime at which the timekeeper was last checked.
+    checked_at: Duration,
+    saved_time: Option<SavedTime>,
     /// When the scheduler steps the engine next.
     pub(crate) wakes: Duration,
 }
@@ -282,7 +283,8 @@ impl Running {
             host,
             engine,
             log_epochs,
-            saved_at: Duration::ZERO,
+            checked_at: Duration::ZERO,
+            saved_time: None,
             wakes: Duration::MAX,
         }
     }
@@ -291,14 +293,28 @@ impl Running {
         let effects = self.engine.step(input, now, random, &mut self.host);
         let mut keeper = self.host.commit.keeper.borrow_mut();
         keeper.note_other_clocks(&self.engine.other_clocks(now.uptime), now.uptime);
-        if now.uptime >= self.saved_at + SYNC_INTERVAL {
-            let ((name, value), mut batch) =
-                (local::time_row(&keeper.to_saved()), Batch::default());
-            batch.put(Column::Local, &name, &value);
-            self.host.store.write(&batch, Flush::Later).unwrap();
-            self.saved_at = now.uptime;
+        drop(keeper);
+        if now.uptime >= self.checked_at + SYNC_INTERVAL {
+            self.save_time(timekeeper::longest_rest(self.host.commit.tombstone_retention));
+            self.checked_at = now.uptime;
         }
         effects
+    }
+
+    fn save_time(&mut self, rest: Duration) {
+        let present = self.host.commit.keeper.borrow().to_saved();
+        if self.saved_time.as_ref().is_none_or(|saved| saved.is_outdated_by(&present, rest)) {
+            let ((name, value), mut batch) = (local::time_row(&present), Batch::default());
+            batch.put(Column::Local, &name, &value);
+            self.host.store.write(&batch, Flush::Later).unwrap();
+            self.saved_time = Some(present);
+        }
+    }
+
+    /// Saves what a clean stop does.
+    pub(crate) fn close(&mut self) {
+        let _fails_with_its_disk = self.engine.save_last_sync(&mut self.host);
+        self.save_time(Duration::ZERO);
     }
 
     /// The node uses this reading of the machine's clocks until the next one.

@@ -258,6 +258,9 @@ impl World {
 
     /// Stops a node, which keeps all writes.
     pub(crate) fn stop(&mut self, at: usize) {
+        if let Some(node) = &mut self.machines[at].node {
+            node.close();
+        }
         self.machines[at].disk.sync().unwrap();
         self.crash(at);
     }

@@ -53,6 +53,9 @@ impl Engine {
     /// Reads the members' records, and reports members that left or were forgotten.
     pub(super) fn reload_members<H: Host>(&mut self, now: Now, host: &H) -> Result<(), H::Error> {
         let before = mem::replace(&mut self.members, host.members()?);
+        if self.members.list_id() != self.tracker.member_list() {
+            self.rest.note_new_members();
+        }
         self.tracker.set_members(&self.members);
         let state = |node| before.get(node).map(|member| member.state);
         let gone = self.members.iter().filter(|member| member.state != MemberState::Joined);

@@ -10,7 +10,7 @@ use crate::clock::Timestamp;
 pub enum LastContact {
     /// At this uptime.
     At(Duration),
-    /// Before this start. The time of the last sync is on disk, if there was one.
+    /// Before this start. The time of the last sync that is on disk, if there was one.
     BeforeStart(Option<Timestamp>),
 }
 
@@ -42,7 +42,7 @@ impl Engine {
         let syncs = others.iter().filter_map(|member| self.tracker.synced_up_to(*member));
         Some(match self.last_contact_at {
             Some(uptime) => LastContact::At(uptime),
-            None => LastContact::BeforeStart(syncs.max()),
+            None => LastContact::BeforeStart(syncs.max().max(self.tracker.last_sync())),
         })
     }
 }

@@ -110,13 +110,18 @@ impl Engine {
         }
     }
 
-    /// Saves the watermarks, and what this node has seen by now.
+    /// Saves the watermarks and what this node has seen by now, unless the last sync has saved the same.
     pub(super) fn save_sync<H: Host>(&mut self, host: &mut H) -> Result<(), H::Error> {
         self.raise_seen();
-        host.persist(&[
-            LocalStateUpdate::Watermarks(self.tracker.saved()),
-            LocalStateUpdate::Seen(&self.coverage.seen),
-        ])
+        let (watermarks, seen) = (self.tracker.saved(), &self.coverage.seen);
+        if self.rest.saved.as_ref().is_none_or(|saved| (&saved.0, &saved.1) != (watermarks, seen)) {
+            host.persist(&[
+                LocalStateUpdate::Watermarks(watermarks),
+                LocalStateUpdate::Seen(seen),
+            ])?;
+            self.rest.saved = Some((watermarks.clone(), seen.clone()));
+        }
+        Ok(())
     }
 
     /// A member cannot be reached: its last write may be with one of the others only.

@@ -181,7 +181,7 @@ impl RunningSync {
 impl Engine {
     /// Sends the first request of a sync.
     pub(super) fn begin_sync<H: Host>(&mut self, peer: NodeId, now: Now, host: &H) {
-        let watermarks = self.tracker.watermarks(host.clock());
+        let watermarks = self.tracker.watermarks(self.clock_for(peer, now, host));
         let request_id = self.send_request(peer, PeerRequest::Begin(watermarks));
         if let Some(chosen) = self.peers.get_mut(&peer) {
             // A request that arrives from here on needs another sync.
@@ -205,6 +205,11 @@ impl Engine {
             pending: PendingStep::Begin,
         };
         self.syncs.insert(peer, sync);
+    }
+
+    /// The clock with which a sync with this peer has to begin.
+    pub(super) fn clock_for<H: Host>(&self, peer: NodeId, now: Now, host: &H) -> Timestamp {
+        host.clock().max(self.wanted_clock(self.tracker.synced_up_to(peer), now, host))
     }
 
     /// Handles the response to the sync's last request.
@@ -254,10 +259,11 @@ impl Engine {
         let has_all = sync.reconciler.as_ref().is_some_and(Reconciler::fetches_everything);
         if let Some(seen) = sync.seen.as_ref().filter(|_| has_all) {
             self.note_seen(sync.peer, seen);
-            self.tracker.adopt_proofs(&sync.proofs);
+            self.adopt_proofs(sync.proofs.clone(), sync.began, now);
         }
         self.tracker.record_sync(&self.members, sync.peer, sync_point(sync.clock));
         self.save_sync(host)?;
+        self.note_recent_sync(sync.peer, sync.began, now);
         if let Some(peer) = self.peers.get_mut(&sync.peer) {
             peer.mark_synced();
             if has_all {
@@ -287,6 +293,7 @@ impl Engine {
             (_, PeerResponse::Refused(Refusal::HorizonChanged)) => {
                 sync.steps = [SyncStep::Begin].into();
                 sync.started_at = start_time(now);
+                sync.clock = self.clock_for(sync.peer, now, host);
                 sync.lacking = None;
             }
             (_, PeerResponse::Refused(Refusal::Busy)) => return Err(SyncError::NotReady),
@@ -362,7 +369,10 @@ impl Engine {
         let horizon = HorizonId::of(watermarks.purge_horizon);
         let compare = |request| (PeerRequest::Compare(run, horizon, request), PendingStep::Compare);
         Ok(match sync.steps.pop_front() {
-            Some(SyncStep::Begin) => (PeerRequest::Begin(watermarks), PendingStep::Begin),
+            Some(SyncStep::Begin) => {
+                let watermarks = Watermarks { clock: sync.clock, ..watermarks };
+                (PeerRequest::Begin(watermarks), PendingStep::Begin)
+            }
             Some(SyncStep::Seen)
                 if peer.is_some_and(Peer::supports_sites) && self.members.has_several_sites() =>
             {

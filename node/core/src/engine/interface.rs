@@ -366,6 +366,12 @@ pub trait Host: Replica {
         Timestamp::MAX
     }
 
+    /// Whether a record that is not purged was deleted or has expired in this time, without its end. In doubt, there is one.
+    #[doc(hidden)]
+    fn has_absences(&self, _from: Timestamp, _until: Timestamp) -> bool {
+        true
+    }
+
     /// Purges tombstones and expired values up to the horizon.
     fn purge(&mut self, purge_horizon: Timestamp) -> Result<(), Self::Error>;
 

@@ -9,12 +9,13 @@ use super::failures::{Exchange, Failures};
 use super::links::Link;
 use super::peer_clocks::ClockEstimate;
 use super::slow_links::SlowLog;
+use crate::clock::Timestamp;
 use crate::engine::RequestId;
 use crate::engine::status::LogStream;
 use crate::site::SiteName;
 use crate::wire::{
-    GatewayReport, HEALTH_PROTOCOL, Health, Hello, PRESENCE_PROTOCOL, Process, Refusal,
-    SEEN_PROTOCOL, SITES_PROTOCOL,
+    GatewayReport, HEALTH_PROTOCOL, Health, Hello, PRESENCE_PROTOCOL, Process, REST_PROTOCOL,
+    Refusal, SEEN_PROTOCOL, SITES_PROTOCOL,
 };
 
 /// How long a followed log may be silent before it counts as interrupted. Peers send a frame every
@@ -72,6 +73,8 @@ pub(super) struct Peer {
     pub(super) sync_state: PeerSyncState,
     pub(super) sync_priority: SyncPriority,
     pub(super) next_sync_at: Duration,
+    /// The clock and the uptime with which the last sync began that the peer has started.
+    pub(super) its_sync: Option<(Timestamp, Duration)>,
     /// Whether this node is to start a sync, to learn what the peer has seen.
     pub(super) wants_seen: bool,
     /// The same for the proofs of a gateway, although nothing is known to be missing.
@@ -167,6 +170,10 @@ impl Peer {
 
     pub(super) fn supports_health(&self) -> bool {
         self.protocol.is_some_and(|newest| newest >= HEALTH_PROTOCOL)
+    }
+
+    pub(super) fn supports_rest(&self) -> bool {
+        self.protocol.is_some_and(|newest| newest >= REST_PROTOCOL)
     }
 
     pub(super) fn takes_forwarded(&self) -> bool {

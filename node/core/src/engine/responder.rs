@@ -62,9 +62,7 @@ impl Engine {
             }
             PeerRequest::Seen(watermarks) => self.answer_seen(id, watermarks, now, host)?,
             PeerRequest::Proofs(watermarks) => match self.answer_seen(id, watermarks, now, host)? {
-                PeerResponse::Seen(seen) => {
-                    PeerResponse::Proofs(seen, self.tracker.proofs(&self.members, id))
-                }
+                PeerResponse::Seen(seen) => PeerResponse::Proofs(seen, self.proofs_for(id, now)),
                 refused => refused,
             },
             _ => not_served_here(),
@@ -93,7 +91,10 @@ impl Engine {
         if self.is_link_busy(id, now) {
             return Ok(PeerResponse::Refused(Refusal::Busy));
         }
-        let clock = host.advance_clock(watermarks.clock.max(self.compared_timestamp(now)))?;
+        let clock = host.advance_clock(watermarks.clock.max(self.clock_for(id, now, host)))?;
+        if let Some(peer) = self.peers.get_mut(&id) {
+            peer.its_sync = Some((clock, now.uptime));
+        }
         self.defer_sync_with(id, now);
         if self.next_sync_at <= now.uptime && self.receives_every_log() && !self.is_remote(id) {
             // This sync takes the place of the periodic one.
@@ -155,6 +156,10 @@ impl Engine {
         if self.link_with(id).is_none() {
             self.tracker.record_sync(&self.members, id, sync_point(clock));
             self.save_sync(host)?;
+            let begun = self.peers.get(&id).and_then(|peer| peer.its_sync);
+            if let Some((_, began)) = begun.filter(|(begun_with, _)| *begun_with == clock) {
+                self.note_recent_sync(id, began, now);
+            }
         }
         self.last_contact_at = Some(now.uptime);
         let streamed = self.receives_every_log();

@@ -80,6 +80,8 @@ impl Engine {
     /// Syncs with the peers that may have writes that a request waits for. The next periodic sync may come too late, and so
     /// may the failure detector.
     pub(super) fn search_for(&mut self, missing: &Session, now: Now) {
+        // A write that was lost is missing until a watermark passes it.
+        self.rest.wake();
         let is_busy =
             |peer: &Peer| peer.last_frame_at.is_some_and(|at| now.uptime < at + STREAM_DELAY);
         let is_coming = |tag: NodeTag| {

@@ -106,7 +106,7 @@ impl Engine {
     }
 
     fn lag_behind(&self, id: NodeId, now: Now) -> Option<Duration> {
-        let proven = self.tracker.received_up_to(id).unwrap_or(self.tracker.replicated_up_to());
+        let proven = self.recent(id).received.unwrap_or(self.recently_replicated());
         // A first start in the future was dated by a wrong clock, and says nothing.
         let started = Some(self.members.get(id)?.first_started).filter(|at| *at <= now.time);
         let bounds = [

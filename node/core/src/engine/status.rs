@@ -33,7 +33,7 @@ pub struct ReplicationStatus {
     pub is_cut_off: bool,
     /// Every member there ever was.
     pub members: MemberRecords,
-    /// This node has every version written up to here.
+    /// This node has every version written up to here. While it is idle, the saved watermark is older.
     pub replicated_up_to: Timestamp,
     /// Every member has every version written up to here: older tombstones are purged.
     pub purge_horizon: Timestamp,
@@ -130,10 +130,10 @@ impl Engine {
             stall: self.stall(),
             is_cut_off: self.has_data() && self.cut_off().is_some(),
             members: self.members.clone(),
-            replicated_up_to: self.tracker.replicated_up_to(),
+            replicated_up_to: self.recently_replicated(),
             purge_horizon: self.tracker.purge_horizon(),
             shared_up_to: self.tracker.saved().shared_up_to(),
-            purge_blocker: self.tracker.purge_blocker(&self.members),
+            purge_blocker: self.tracker.blocker_by(&self.members, |id| self.recent(id).received),
             member_list: self.tracker.member_list(),
             watermarks: self.tracker.saved().clone(),
             leaving: self.leaving.is_some().then(|| self.pending_handovers()),
@@ -150,7 +150,7 @@ impl Engine {
     /// A far gateway is shown like the other members of its site. What fails with it belongs to the link.
     fn remote_status(&self, id: NodeId, now: Now) -> PeerReplication {
         let is_arriving = self.arrivals(now).any(|arrival| arrival.origin == id);
-        let received_up_to = self.tracker.received_up_to(id);
+        let recent = self.recent(id);
         let health = self.health_of(id, now);
         let measured = self.peers.get(&id).filter(|gateway| gateway.reachable);
         let measured = measured.and_then(|gateway| gateway.clock_offset(now));
@@ -160,8 +160,8 @@ impl Engine {
             reachable: self.is_reachable(id, now),
             newest_format: self.members.node(id).map(|record| record.newest_format),
             stream: if is_arriving { LogStream::Open } else { LogStream::Off },
-            synced_up_to: self.tracker.exchanged_up_to(id),
-            sync_age: received_up_to.map(|timestamp| now.age_of(timestamp)),
+            synced_up_to: recent.exchanged,
+            sync_age: recent.received.map(|timestamp| now.age_of(timestamp)),
             clock_offset: measured.or_else(|| health.as_ref()?.clock_offset),
             problems: health.map(|health| health.problems).unwrap_or_default(),
             ..self.peer_status(id, &Peer::default(), now)
@@ -172,7 +172,7 @@ impl Engine {
         let member = self.members.get(id);
         let hello = peer.hello.as_ref().or(peer.of_other_store.as_ref());
         let position = self.log_positions.get(&id).map_or(0, |applied| applied.position);
-        let synced_up_to = self.tracker.synced_up_to(id);
+        let synced_up_to = self.recent(id).synced;
         PeerReplication {
             node: id,
             name: hello

@@ -68,7 +68,7 @@ impl Engine {
     }
 
     fn choose_far_gateway(&self, now: Now) -> Option<NodeId> {
-        self.due_gateways(now).min_by_key(|id| self.tracker.synced_up_to(*id))
+        self.due_gateways(now).min_by_key(|id| self.recent(*id).synced)
     }
 
     fn due_gateways(&self, now: Now) -> impl Iterator<Item = NodeId> {
@@ -98,8 +98,7 @@ impl Engine {
         if self.next_sync_at > now.uptime {
             return None;
         }
-        let chosen =
-            ready.iter().map(|(id, _)| *id).min_by_key(|id| self.tracker.synced_up_to(*id));
+        let chosen = ready.iter().map(|(id, _)| *id).min_by_key(|id| self.recent(*id).synced);
         // A peer that is in a sync with this node takes over the periodic one, but does not send
         // what is in flight. So a node that misses a log still starts its own once the peer is
         // done.

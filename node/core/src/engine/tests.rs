@@ -6,6 +6,7 @@ mod founding;
 mod members;
 mod peers;
 mod reachability;
+mod resting;
 mod sites;
 mod stores;
 
@@ -39,6 +40,8 @@ struct Empty {
     raises: usize,
     /// Up to where tombstones and expired values were purged.
     purged: Timestamp,
+    /// The dates of the tombstones, if a test knows them.
+    absences: Option<Vec<Timestamp>>,
     is_unused: bool,
     /// The last one that was written.
     receipt: Seen,
@@ -128,8 +131,15 @@ impl Host for Empty {
         Ok(())
     }
 
+    fn has_absences(&self, from: Timestamp, until: Timestamp) -> bool {
+        self.absences.as_ref().is_none_or(|all| all.iter().any(|at| (from..until).contains(at)))
+    }
+
     fn purge(&mut self, purge_horizon: Timestamp) -> Result<(), Infallible> {
         self.purged = purge_horizon;
+        if let Some(absences) = &mut self.absences {
+            absences.retain(|at| *at >= purge_horizon);
+        }
         Ok(())
     }
 

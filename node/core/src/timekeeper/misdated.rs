@@ -12,7 +12,7 @@ use crate::clock::UnixMillis;
 /// Beyond this number, the oldest spans are joined.
 const MAX_SPANS: usize = 64;
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Misdated {
     pub(super) ended: MisdatedSpans,
     open: Option<Difference>,
@@ -23,7 +23,7 @@ pub(super) struct Misdated {
 pub struct MisdatedSpans(Vec<Range<UnixMillis>>);
 
 /// Timestamps and time differ. Which of them was wrong shows when that ends.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 struct Difference {
     first_timestamp: UnixMillis,
     latest_time: UnixMillis,

@@ -13,13 +13,13 @@ use crate::clock::UnixMillis;
 /// No error of the clock that is shorter than this deletes anything early.
 const WINDOW: Duration = Duration::from_hours(24);
 /// Smaller steps forward extend the period before them, and so does any step beyond [`MAX_PERIODS`].
-const LEAST_STEP: Duration = Duration::from_secs(1);
+pub(super) const LEAST_STEP: Duration = Duration::from_secs(1);
 const MAX_PERIODS: usize = 64;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct SafeTime {
     /// Monotonic time, summed across restarts.
-    running: Duration,
+    pub(super) running: Duration,
     /// Each is later than the one before it, and its clock is further ahead.
     periods: VecDeque<Period>,
 }
@@ -50,6 +50,12 @@ impl SafeTime {
 
     pub(super) fn run_for(&mut self, elapsed: Duration) {
         self.running += elapsed;
+    }
+
+    /// Whether the clock has made no step since an `earlier` state.
+    pub(super) fn continues(&self, earlier: &Self) -> bool {
+        let last = self.periods.back().zip(earlier.periods.back());
+        last.is_some_and(|(now, then)| now.clock.distance(then.clock) < LEAST_STEP)
     }
 
     pub(super) fn has_run_for(&self, duration: Duration) -> bool {

@@ -87,6 +87,32 @@ impl Machine {
     }
 }
 
+/// The seconds at which an idle node saves its time during a run of this length.
+fn saves_within(seconds: u64) -> Vec<u64> {
+    let mut keeper = Timekeeper::new(Start::default(), NOON);
+    let (mut saved, rest) = (None::<SavedTime>, longest_rest(span(DAY)));
+    let saves = |second: &u64| {
+        let uptime = Duration::from_secs(*second);
+        keeper.read(Reading { wall: NOON.after(uptime), uptime });
+        let present = keeper.to_saved();
+        let is_due = saved.as_ref().is_none_or(|saved| saved.is_outdated_by(&present, rest));
+        if is_due {
+            saved = Some(present);
+        }
+        is_due
+    };
+    (10..=seconds).step_by(10).filter(saves).collect()
+}
+
+#[test]
+fn a_crash_leaves_a_fifth_of_the_running_time_although_it_is_rarely_saved() {
+    for seconds in (10..4_000).step_by(70) {
+        assert!(saves_within(seconds).last().unwrap() * 5 >= seconds, "after {seconds} seconds");
+    }
+    assert_eq!(saves_within(49), [10]);
+    assert!(saves_within(86_400).len() <= 52);
+}
+
 #[test]
 fn a_clock_is_outvoted_only_by_a_majority_and_beyond_the_tolerance() {
     for (peers, error, expected) in [

@@ -18,7 +18,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{EARLIEST, RunningClock, Witnesses};
+use super::safe_time::LEAST_STEP;
+use super::{EARLIEST, RunningClock, Witnesses, distance};
 use crate::clock::UnixMillis;
 
 /// Larger steps are leaps. This covers any wrong time zone, and a night or a day without power. It is no larger because
@@ -38,7 +39,17 @@ pub(super) struct Saved {
     trial: Duration,
     /// The last date that a write would have got. A stop counts from here, also after a run without writes.
     #[serde(default)]
-    dated: UnixMillis,
+    pub(super) dated: UnixMillis,
+}
+
+impl Saved {
+    /// Whether this is the `earlier` state after the time that has `passed`.
+    pub(super) fn continues(self, earlier: Self, passed: Duration) -> bool {
+        let follows = |now, then: UnixMillis| distance(now, then.after(passed)) < LEAST_STEP;
+        self.trial == earlier.trial
+            && follows(self.reached, earlier.reached)
+            && follows(self.dated, earlier.dated)
+    }
 }
 
 /// The time before the start, if it is short enough to explain the clock.

@@ -34,6 +34,9 @@ const SLOW_WRITE: Duration = Duration::from_millis(250);
 const SLOW_AFTER: u32 = 5;
 /// The least pause between test writes, which must add little to the load of a slow disk.
 const TEST_INTERVAL: Duration = Duration::from_secs(2);
+/// That pause doubles after so many slow test writes, which would otherwise wear out a memory card that is always slow.
+const TESTS_PER_DOUBLING: u32 = 10;
+const LONGEST_TEST_INTERVAL: Duration = Duration::from_mins(30);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskState {
@@ -55,6 +58,12 @@ impl DiskState {
     /// That is no fault, since the node still makes progress.
     pub const fn is_slow(&self) -> bool {
         self.slow_tests >= SLOW_AFTER
+    }
+
+    fn record_test(&mut self, is_slow: bool, uptime: Duration) {
+        self.slow_tests = if is_slow { self.slow_tests.saturating_add(1) } else { 0 };
+        let pause = TEST_INTERVAL * 2u32.saturating_pow(self.slow_tests / TESTS_PER_DOUBLING);
+        self.next_test = uptime + pause.min(LONGEST_TEST_INTERVAL);
     }
 
     /// A worse result counts at once, and a better one once it has lasted. Returns whether the fault has changed.
@@ -151,8 +160,8 @@ impl Database {
 /// A failed store is reopened, by a restart within the process, only once the disk accepts writes. Until then it can be
 /// read, whereas opening it would fail.
 pub(super) async fn run(database: Arc<Database>) {
-    let mut recovery = Recovery::default();
-    while let Continue(found) = recovery.record(&timed_check(&database).await) {
+    let (mut recovery, mut sequence) = (Recovery::default(), 0);
+    while let Continue(found) = recovery.record(&timed_check(&database, &mut sequence).await) {
         database.record_disk(found);
         if database.lifecycle().pause(CHECK_INTERVAL).await.is_none() {
             return;
@@ -163,12 +172,12 @@ pub(super) async fn run(database: Arc<Database>) {
 }
 
 /// Reports a hung disk while a check does not return. A long queue of writes is no fault as long as it moves.
-async fn timed_check(database: &Database) -> Finding {
+async fn timed_check(database: &Database, sequence: &mut u64) -> Finding {
     let was_hung = database.disk().fault == Some(DiskFault::Hung);
     // A disk that is only just fast enough would come and go.
     let limit = if was_hung { HUNG_AFTER / 2 } else { HUNG_AFTER };
     let commits = || database.writer.metrics().groups.load(Ordering::Relaxed);
-    let mut checking = pin!(check(database, was_hung));
+    let mut checking = pin!(check(database, was_hung, sequence));
     let mut idle = 0;
     loop {
         let before = commits();
@@ -182,11 +191,15 @@ async fn timed_check(database: &Database) -> Finding {
     }
 }
 
-async fn check(database: &Database, was_hung: bool) -> Finding {
+/// `sequence` is that of the store at the last check.
+async fn check(database: &Database, was_hung: bool, sequence: &mut u64) -> Finding {
     let began = database.uptime();
     database.writer.ping().await;
     let (disk, now) = (database.disk(), database.uptime());
-    if now >= disk.next_test && (disk.slow_tests > 0 || now >= began + SUSPICIOUS_DELAY) {
+    // A writer that has nothing to write can only have waited for a processor.
+    let has_written = std::mem::replace(sequence, database.store.sequence()) != *sequence;
+    let is_suspicious = has_written && now >= began + SUSPICIOUS_DELAY;
+    if now >= disk.next_test && (disk.slow_tests > 0 || is_suspicious) {
         test_speed(database).await;
     }
     let (store, folder) = (database.store.clone(), database.settings().data_dir.clone());
@@ -204,8 +217,7 @@ async fn test_speed(database: &Database) {
     let is_slow = testing.await.unwrap_or(false);
     // Subscribers wait only for faults.
     database.disk.send_if_modified(|disk| {
-        disk.slow_tests = if is_slow { disk.slow_tests.saturating_add(1) } else { 0 };
-        disk.next_test = database.uptime() + TEST_INTERVAL;
+        disk.record_test(is_slow, database.uptime());
         false
     });
 }
@@ -243,6 +255,18 @@ mod tests {
         assert_eq!(changes(None, RECOVERED_AFTER - 1), 0);
         assert_eq!(changes(None, 1), 1);
         assert_eq!(disk.fault, None);
+    }
+
+    #[test]
+    fn a_disk_that_stays_slow_is_tested_rarely() {
+        let (mut disk, mut tests) = (DiskState::default(), 0);
+        while disk.next_test < Duration::from_hours(24) {
+            disk.record_test(true, disk.next_test);
+            tests += 1;
+        }
+        assert!(disk.is_slow() && tests < 150, "{tests}");
+        disk.record_test(false, Duration::ZERO);
+        assert_eq!((disk.is_slow(), disk.next_test), (false, TEST_INTERVAL));
     }
 
     #[test]

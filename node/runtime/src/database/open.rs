@@ -7,7 +7,7 @@ use std::thread;
 
 use kvs_config::Settings;
 use kvs_core::token::Lifetimes;
-use kvs_core::{Format, UnixMillis, timekeeper};
+use kvs_core::{Format, Timestamp, UnixMillis, timekeeper};
 use kvs_storage::audit_log::Appender;
 use kvs_storage::clock::NodeClock;
 use kvs_storage::digest::{self, Digest};
@@ -88,11 +88,14 @@ impl Opened {
         clock: Arc<dyn Clock>,
     ) -> Result<(Arc<Database>, WriterThread), StartDatabaseError> {
         let Self { store, digest, state, newest } = self;
-        let clock = Arc::new(NodeClock::new(clock, clock_start(&state, &settings, &*store)?));
+        let start = clock_start(&state, &settings, &*store)?;
+        let last_date = start.saved.as_ref().map(|saved| Timestamp::at(saved.date()));
+        let stopped_at = state.clock_floor.max(last_date.unwrap_or_default());
+        let clock = Arc::new(NodeClock::new(clock, start));
         let tail = Arc::new(recent_writes(&state, &settings));
         let authenticator = Arc::new(authenticator(&settings, &*store, clock.clone())?);
         let metadata = Arc::new(MetaKeys::load(&*store)?);
-        let edges = Arc::new(Edges::resume(&*store, state.clock_floor, Some(clock.clone()))?);
+        let edges = Arc::new(Edges::resume(&*store, stopped_at, Some(clock.clone()))?);
         let deployments = Arc::new(Deployments::load(&*store)?);
         let roll_calls = Arc::new(RollCalls::new(clock.clone()));
         let access_changes = Arc::new(AccessChanges::load(&*store)?);

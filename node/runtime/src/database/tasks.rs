@@ -3,8 +3,10 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use kvs_core::timekeeper::{SavedTime, longest_rest};
 use kvs_core::{Prefix, Timestamp};
 use kvs_storage::local;
+use kvs_storage::store::StoreError;
 use kvs_storage::writer::{Pruning, ScrubPosition, Scrubbed, SubmitError};
 use kvs_system::log_throttle::LogThrottle;
 use kvs_system::time::monotonic;
@@ -90,14 +92,32 @@ async fn scrub_part(
     }
 }
 
-/// Saves the running time, so that a crash does not delay deletion.
+/// Saves the running time, so that a crash does not delay deletion by much, and what has happened to the clock.
 pub(crate) async fn save_time(database: Arc<Database>) {
+    let mut saved: Option<SavedTime> = None;
     while database.lifecycle().pause(PURGE_EVERY).await.is_some() {
-        let saving = database.clone();
-        if let Ok(Err(error)) = kvs_system::task::spawn_blocking(move || saving.save_time()).await {
-            tracing::debug!(%error, "cannot save the running time");
+        let (last, saving) = (saved.clone(), database.clone());
+        match kvs_system::task::spawn_blocking(move || save_time_if_due(&saving, last)).await {
+            Ok(Ok(on_disk)) => saved = Some(on_disk),
+            Ok(Err(error)) => tracing::debug!(%error, "cannot save the running time"),
+            Err(_stopped) => {}
         }
     }
+}
+
+/// Returns what is saved now. A device without a clock battery goes on from it, so it must be past every key that has expired.
+fn save_time_if_due(database: &Database, last: Option<SavedTime>) -> Result<SavedTime, StoreError> {
+    let rest = longest_rest(database.settings.tombstone_retention.into());
+    let present = database.clock.to_saved();
+    let is_current = |last: &SavedTime| {
+        let (from, until) = (Timestamp::at(last.date()), Timestamp::at(present.date()));
+        !last.is_outdated_by(&present, rest) && !local::has_absences(&*database.store, from, until)
+    };
+    if let Some(last) = last.filter(is_current) {
+        return Ok(last);
+    }
+    database.save_time()?;
+    Ok(present)
 }
 
 /// Deletes versions whose retention period has ended.
@@ -154,9 +174,10 @@ async fn prune_all(
 /// bring the deleted keys back.
 pub(crate) async fn purge_without_cluster(database: Arc<Database>) {
     let mut ticks = kvs_system::time::ticks(PURGE_EVERY);
+    let mut purged_up_to = Timestamp::MIN;
     loop {
         ticks.tick().await;
-        match purge_alone(&database).await {
+        match purge_alone(&database, &mut purged_up_to).await {
             Ok(0) => {}
             Ok(count) => tracing::debug!(count, "purged deleted and expired records"),
             Err(error) => {
@@ -169,12 +190,29 @@ pub(crate) async fn purge_without_cluster(database: Arc<Database>) {
     }
 }
 
-async fn purge_alone(database: &Database) -> Result<u64, SubmitError> {
-    // First, so that no later write is dated before the horizon.
+/// `purged_up_to` is the horizon of the last pass in this run that came to its end.
+async fn purge_alone(
+    database: &Database,
+    purged_up_to: &mut Timestamp,
+) -> Result<u64, SubmitError> {
+    let retention = database.settings.tombstone_retention.into();
     let now = Timestamp::at(database.times().timestamp);
+    let horizon = Timestamp::at(database.purge_limit().min(now).millis().before(retention));
+    let (store, last) = (database.store.clone(), *purged_up_to);
+    let clock = database.writer.last_timestamp();
+    let is_due = move || {
+        horizon.millis().since(last.millis()) >= longest_rest(retention)
+            || local::has_absences(&*store, last, horizon)
+            // A step of the time that has ended a lifetime outlasts a power cut only if the clock takes it.
+            || local::has_absences(&*store, clock, now)
+    };
+    if !kvs_system::task::spawn_blocking(is_due).await.unwrap_or(true) {
+        return Ok(0);
+    }
+    // First, so that no later write is dated before the horizon.
     database.writer.advance_clock(now).await?;
-    let confirmed = database.purge_limit().min(now).millis();
-    let horizon = Timestamp::at(confirmed.before(database.settings.tombstone_retention.into()));
     database.advance_purge_horizon(horizon);
-    database.writer.purge(horizon).await
+    let count = database.writer.purge(horizon).await?;
+    *purged_up_to = horizon;
+    Ok(count)
 }

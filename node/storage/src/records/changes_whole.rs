@@ -9,20 +9,14 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use kvs_core::id::NodeTag;
+use kvs_core::seen::{BATCH_SPAN, LOG_DELAY};
 use kvs_core::{NodeId, Timestamp};
 
 use super::{Change, ChangesCursor, Present, View};
 use crate::local::{self, cluster};
 use crate::store::StoreError;
-
-/// A watermark may lie within a batch, whose timestamps are consecutive and can reach into the next millisecond.
-const BATCH_SPAN: Duration = Duration::from_millis(2);
-/// A watermark may pass a new key whose latest version is left to the log of a member. If that log has not brought a write by
-/// this time, the member has lost it.
-const LOG_DELAY: Duration = Duration::from_mins(1);
 
 impl Present {
     /// Whether all writes are here that were committed together with this one, or later versions of their records.

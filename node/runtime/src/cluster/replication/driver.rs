@@ -281,8 +281,11 @@ impl Driver {
                 Request::Status(reply) => {
                     drop(reply.send(self.engine.status(self.database.times())));
                 }
-                Request::Stop => return,
+                Request::Stop => break,
             }
+        }
+        if let Err(error) = self.engine.save_last_sync(&mut self.host) {
+            tracing::debug!(%error, "cannot save the time of the last sync");
         }
     }
 

@@ -282,6 +282,10 @@ impl<C: Commit> Host for NodeHost<C> {
         self.commit.purge_limit()
     }
 
+    fn has_absences(&self, from: Timestamp, until: Timestamp) -> bool {
+        local::has_absences(&*self.store, from, until)
+    }
+
     fn purge(&mut self, horizon: Timestamp) -> Result<(), SubmitError> {
         self.commit.purge(horizon)
     }
