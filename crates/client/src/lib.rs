@@ -32,6 +32,7 @@ mod error;
 mod private_file;
 mod selection;
 mod sse;
+mod version_digest;
 
 #[doc(hidden)]
 pub use client::live::instance::Acceptance;
@@ -70,3 +71,5 @@ pub use document::forms::DocumentForms;
 pub use error::ClientError;
 pub use selection::Selection;
 pub use types::*;
+#[doc(hidden)]
+pub use version_digest::VersionDigest;

@@ -1,7 +1,10 @@
 //! Divides something that all users of a node share, such as memory, streams or threads.
 //!
 //! A user may hold only a share of what the others leave, so a newcomer finds room however much the others want. Of the
-//! requests that wait, the one goes first whose user then holds the least, and users with equal claims take turns.
+//! requests that wait, the one goes first whose user then holds the least, and users with equal claims take turns. Of
+//! the equal requests of one user, the oldest goes first.
+
+mod sharing;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,6 +14,9 @@ use foldhash::HashMap;
 use kvs_core::audit::Subject;
 use kvs_system::time::monotonic;
 use tokio::sync::oneshot;
+
+#[doc(hidden)]
+pub use self::sharing::Sharing;
 
 /// For how long a refusal is reported.
 const REPORTED_FOR: Duration = Duration::from_mins(1);
@@ -39,6 +45,8 @@ pub struct Shortage {
 
 /// An amount, and a serial number that orders equal ones.
 type Rank = (usize, u64);
+/// An amount, the start of the work that needs it, and a serial number.
+type Request = (usize, Instant, u64);
 
 #[derive(Debug, Default)]
 struct State {
@@ -56,7 +64,7 @@ struct State {
 #[derive(Debug, Default)]
 struct Holder {
     held: usize,
-    requests: BTreeMap<Rank, oneshot::Sender<()>>,
+    requests: BTreeMap<Request, oneshot::Sender<()>>,
     /// Its key in [`State::queue`].
     place: Option<Rank>,
 }
@@ -84,12 +92,18 @@ impl Pool {
 
     /// Waits for the user's turn. The caller must hold no other lease of this pool meanwhile.
     pub async fn take(&self, user: Subject, amount: usize) -> Lease {
+        self.take_since(user, amount, None).await
+    }
+
+    /// As [`Self::take`]. A step of work that began earlier goes before the requests that its user has made since.
+    #[doc(hidden)]
+    pub async fn take_since(&self, user: Subject, amount: usize, since: Option<Instant>) -> Lease {
         let mut lease = self.empty_lease(user);
         if lease.try_grow_to(amount) {
             return lease;
         }
         let (sender, granted) = oneshot::channel();
-        let rank = self.lock().enqueue(user, amount, sender);
+        let rank = self.lock().enqueue(user, amount, since.unwrap_or_else(monotonic), sender);
         let waiting = Waiting { lease: &mut lease, rank };
         // The sender stays in the pool until it is used.
         let _ = granted.await;
@@ -195,7 +209,7 @@ impl Drop for Lease {
 /// Ends a wait, also one that is cancelled: the request leaves the queue, or its grant goes to the lease.
 struct Waiting<'a> {
     lease: &'a mut Lease,
-    rank: Rank,
+    rank: Request,
 }
 
 impl Drop for Waiting<'_> {
@@ -229,9 +243,15 @@ impl State {
         })
     }
 
-    fn enqueue(&mut self, user: Subject, amount: usize, sender: oneshot::Sender<()>) -> Rank {
+    fn enqueue(
+        &mut self,
+        user: Subject,
+        amount: usize,
+        since: Instant,
+        sender: oneshot::Sender<()>,
+    ) -> Request {
         self.serial += 1;
-        let rank = (amount.min(self.share), self.serial);
+        let rank = (amount.min(self.share), since, self.serial);
         self.change(user, |holder| holder.requests.insert(rank, sender));
         self.grant();
         rank
@@ -259,7 +279,7 @@ impl State {
         self.used -= holder.held;
         let result = change(holder);
         self.used += holder.held;
-        let total = holder.requests.first_key_value().map(|((amount, _), _)| holder.held + amount);
+        let total = holder.requests.first_key_value().map(|((amount, ..), _)| holder.held + amount);
         if total != holder.place.map(|(total, _)| total) {
             if let Some(place) = holder.place {
                 self.queue.remove(&place);

@@ -5,6 +5,7 @@ pub mod access_changes;
 mod acl;
 mod changes;
 mod changes_cursor;
+mod changes_digest;
 mod changes_lists;
 mod changes_present;
 mod changes_received;
@@ -18,6 +19,8 @@ mod erasure;
 mod hidden;
 mod history;
 mod listing;
+#[doc(hidden)]
+pub mod loads;
 mod meta_keys;
 pub mod mirrored;
 mod page;
@@ -45,6 +48,8 @@ pub use crate::store::rows::decode;
 pub use acl::AclContext;
 pub use changes::{Change, KeyFilter, LocalPosition, Operation, TimePosition, TimeRange};
 pub use changes_cursor::{ChangesCursor, ResetCause};
+#[doc(hidden)]
+pub use changes_digest::{DigestCheck, DigestOutcome};
 pub use changes_lists::KeyLists;
 pub use changes_present::Present;
 pub use changes_shared::{SharedChange, SharedProgress};

@@ -30,7 +30,7 @@ use crate::audit_log::AuditEvent;
 use crate::clock::NodeClock;
 use crate::digest::Digest;
 use crate::local::InitialState;
-use crate::pool::Pool;
+use crate::pool::{Pool, Sharing};
 use crate::store::{Batch, Flush, OwnedRow, Store, StoreError};
 
 /// When a write is acknowledged.
@@ -87,6 +87,7 @@ pub struct Writer {
     /// The bytes of the clients' writes that may wait.
     queue_bytes: Pool,
     pacer: Arc<Pacer>,
+    sharing: Arc<Sharing>,
     /// How clients' writes are flushed.
     flush: Flush,
     metrics: Arc<WriterMetrics>,
@@ -141,6 +142,7 @@ pub fn start(parts: WriterParts) -> std::io::Result<(Writer, WriterThread)> {
         queue: queue.clone(),
         queue_bytes: parts.queue_bytes.clone(),
         pacer: pacer.clone(),
+        sharing: Arc::default(),
         flush: match parts.durability {
             Durability::Sync => Flush::Synced,
             Durability::Async(_) => Flush::Later,
@@ -150,7 +152,7 @@ pub fn start(parts: WriterParts) -> std::io::Result<(Writer, WriterThread)> {
         ended: CancellationToken::new(),
         closed: Arc::default(),
     };
-    let worker = Worker::new(parts, requests, pacer, metrics, committed);
+    let worker = Worker::new(parts, requests, pacer, writer.sharing.clone(), metrics, committed);
     let ended = writer.ended.clone().drop_guard();
     let run = move || {
         // Dropped last, also after a panic.
@@ -372,6 +374,11 @@ impl Writer {
     /// The format that versions are written in.
     pub fn format(&self) -> Format {
         Format::of(self.metrics.format.load(Ordering::Acquire)).unwrap_or(Format::NEWEST)
+    }
+
+    #[doc(hidden)]
+    pub fn sharing(&self) -> &Sharing {
+        &self.sharing
     }
 
     pub fn metrics(&self) -> &WriterMetrics {

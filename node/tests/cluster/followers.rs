@@ -4,13 +4,13 @@ use std::fs::{self, File};
 use std::path::PathBuf;
 use std::process::{Child, Command, Output};
 
-use kvs_client::WatchUpdate;
+use kvs_client::{ChangesQuery, Selection, Subscriber, SubscriberEvent, WatchUpdate};
 use tempfile::TempDir;
 use tokio::time::timeout;
 
 use crate::support::{
     DEADLINE, Home, PartitionedSite, Process, Site, TestClock, all_connected, all_converged, kvs,
-    release_0_2, wait,
+    last_release, release_0_2, wait,
 };
 
 /// Prints all keys below `app` in one line.
@@ -293,6 +293,28 @@ async fn commands_read_the_values_from_a_node_of_release_0_2() {
     let site = Site::new();
     let home = site.home(1, "clustering_enabled: false\n").with_program(&release_0_2());
     follow_values(&home.start_ready().await).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the program of the last release in KVS_RELEASED"]
+async fn a_subscriber_reloads_at_a_node_of_the_last_release_which_ignores_its_digest() {
+    let site = Site::new();
+    let node = site.home(1, "").with_program(&last_release()).start_ready().await;
+    let mut stream = node.client().follow(ChangesQuery::new(["app"])).await.unwrap();
+    let (mut subscriber, mut selection) = (Subscriber::default(), Selection::default());
+    selection.add_below("app");
+    subscriber.select(selection.clone());
+    for (new_key, count) in [(Some("app/a"), 1), (None, 1), (Some("app/b"), 2)] {
+        if let Some(key) = new_key {
+            node.put(key, "1").await;
+        }
+        subscriber.reload();
+        let load = async {
+            while !matches!(subscriber.next(&mut stream).await, SubscriberEvent::Loaded) {}
+        };
+        timeout(DEADLINE, load).await.unwrap();
+        assert_eq!(subscriber.values(&selection).len(), count);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

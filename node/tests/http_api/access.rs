@@ -20,6 +20,7 @@ mod modes;
 mod past;
 mod quotas;
 mod rates;
+mod reloads;
 mod shares;
 mod sign_in;
 mod token_use;

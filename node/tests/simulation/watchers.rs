@@ -7,13 +7,14 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::time::Duration;
 
+use kvs_client::VersionDigest;
 use kvs_core::engine::Phase;
 use kvs_core::{Head, Key, NodeId, Prefix, RecordId, VersionId};
 use kvs_node::storage::caller::Caller;
 use kvs_node::storage::records::roll_calls::MarkerPosition;
 use kvs_node::storage::records::{
-    Change, Changes, ChangesCursor, Cursor as _, KeyLists, MetaKeys, Operation, Present,
-    SharedChange, SharedProgress, View,
+    Change, Changes, ChangesCursor, Cursor as _, DigestCheck, DigestOutcome, KeyLists, MetaKeys,
+    Operation, Present, SharedChange, SharedProgress, View,
 };
 use rand::RngExt as _;
 
@@ -44,6 +45,8 @@ pub(crate) struct Watcher {
     events: u32,
     repeated: u32,
     pub(crate) restarts: u32,
+    /// How many listings it has skipped, if it reloads from time to time.
+    skips: Option<u32>,
     /// Whether its last page was whole.
     pub(crate) is_whole: bool,
     /// Whether its node reads the store later than what it has seen, as a busy one does.
@@ -150,6 +153,24 @@ impl Watcher {
         }
     }
 
+    /// Asks for all keys again, from a cursor that the node has resumed. It continues as before unless its digest matches.
+    fn try_to_skip(&mut self, resumed: &ChangesCursor, view: &View<'_>, present: &Present) {
+        let digest = VersionDigest::of(self.known.keys().filter_map(|key| {
+            self.value(key).map(|head| (key.as_str(), head.uuid.uuid(), head.timestamp.millis().0))
+        }));
+        let mut cursor = ChangesCursor::beginning(present);
+        cursor.keep_writes_of(resumed);
+        let mut outcome =
+            DigestOutcome::Unfinished(DigestCheck::new(&[Prefix::Root], digest, cursor).into());
+        while let DigestOutcome::Unfinished(check) = outcome {
+            outcome = view.check_digest(check, present).unwrap();
+        }
+        if let DigestOutcome::Same(cursor) = outcome {
+            (self.position, self.stream) = (Some(cursor), None);
+            self.skips = self.skips.map(|skips| skips + 1);
+        }
+    }
+
     /// The version of a key's value, if the key exists.
     fn value(&self, key: &str) -> Option<&Head> {
         let (operation, head) = self.known.get(key)?;
@@ -180,6 +201,14 @@ impl World {
             shown: &shown,
             evicting: None,
         };
+        if watcher.skips.is_some()
+            && self.rng.random_bool(0.1)
+            && let Some(cursor) = watcher.position.clone()
+            && let Some(resumed) = node.resume_reader(cursor, &present)
+        {
+            watcher.try_to_skip(&resumed, &view, &present);
+            return false;
+        }
         let mut stream = watcher.stream.take().filter(|stream| stream.log == log_of(&present));
         let shared = stream.as_mut().zip(watcher.position.as_mut()).and_then(|(stream, cursor)| {
             stream.follow(cursor, &view, &present, self.rng.random_range(0..3))
@@ -360,6 +389,7 @@ pub(crate) fn miss_nothing(mut world: World, mut watchers: [Watcher; 3]) -> Resu
 fn watchers_end_with_the_content_after_long_partitions_and_lost_or_restored_disks() {
     each_seed("watchers-disks", 60, |seed| {
         let (mut world, mut watchers) = cluster(seed, 1 + usize::try_from(seed % 4).unwrap())?;
+        watchers[2].skips = Some(0);
         for _ in 0..6 {
             world.cause_trouble(&mut watchers);
             for _ in 0..2 {
@@ -374,6 +404,7 @@ fn watchers_end_with_the_content_after_long_partitions_and_lost_or_restored_disk
             world.run_with_clients(SOME_WRITES, false);
             world.check_watchers(&mut watchers)?;
         }
+        world.expect(watchers[2].skips > Some(0), "a watcher has skipped a listing")?;
         Ok(summary(&watchers))
     });
 }

@@ -11,6 +11,7 @@ pub(super) mod csrf;
 pub(super) mod cut_off;
 mod exchange;
 pub(super) mod rate_limit;
+mod seat;
 pub(super) mod session;
 pub(super) mod strict;
 pub(super) mod unread_body;
@@ -80,12 +81,16 @@ async fn handle(app: App, head: Parts, body: &mut Body, exchange: &mut Exchange)
     audit.authorized = true;
     // Only an authorized caller learns the state of the node, or makes it keep a body in memory.
     check_node_serves(&app.node, request.route)?;
+    if request.route.is_of_keys() {
+        app.node.database().writer().sharing().note(caller.subject());
+    }
     let doubt = if head.method.is_safe() {
         check_copied(&app.node, &caller, request.route, &target).await?
     } else {
         Doubt::default()
     };
-    let (body, body_room) = body::read(&app, request.route, &caller, head.version, body).await?;
+    let (body, body_room, seat) =
+        body::read(&app, request.route, &caller, head.version, body).await?;
     let query = Query::parse(head.uri.query().unwrap_or_default())?;
     // A write must win against everything that its client has seen.
     if !head.method.is_safe() {
@@ -97,7 +102,11 @@ async fn handle(app: App, head: Parts, body: &mut Body, exchange: &mut Exchange)
     let (client, session) = (transport.client(), session.state.clone());
     let context = Context { node, caller, client, session, body_room };
     let call = Call { context, query, headers: head.headers, body, shared };
-    match target.call(call).await {
+    let result = target.call(call).await;
+    if let (Ok(_), Some(seat)) = (&result, seat) {
+        seat.leave();
+    }
+    match result {
         Ok(response) if is_strict => strict::check(response),
         Err(Problem::Operation(Error::Precondition(_))) if has_weak_tag => Err(Problem::WeakTag),
         Err(Problem::Operation(absent @ Error::Absent(_))) => {

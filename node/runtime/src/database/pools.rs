@@ -25,17 +25,27 @@ pub struct Pools {
     /// Requests that wait for memory with the beginning of their bodies: those over HTTP/2, and those without a length.
     #[doc(hidden)]
     pub waiting_uploads: Pool,
+    /// On a shared node, the large bodies that are being read and processed.
+    #[doc(hidden)]
+    pub upload_seats: Pool,
+    /// On a shared node, the large responses that are being built. One user gets half of the processors.
+    #[doc(hidden)]
+    pub response_seats: Pool,
     /// Streams of changes and long polls.
     pub streams: Pool,
     pub blocking_queries: Pool,
     /// Turns for the watchers that read by themselves. Thousands do when they connect together, and other requests of their
     /// user need threads too.
     pub watcher_reads: Pool,
+    /// Streams that send all keys take one of these turns first, so that the other watchers wait for only a few of them.
+    #[doc(hidden)]
+    pub loads: Pool,
     /// When all edges return at once, the clients of the hub keep half of its processors.
     pub comparisons: Pool,
     /// Long checks of schemas get half of the processors too.
     pub(super) schema_checks: Pool,
-    /// Lists and other work that would block the thread of its request.
+    /// Lists and other work that would block the thread of its request. It may wait for the disk, so a user gets several
+    /// threads for each processor.
     pub(super) long_work: Pool,
     /// Several for each thread, so that no thread waits for the next turn to be handed over.
     pub(super) row_reads: Pool,
@@ -58,9 +68,12 @@ impl Pools {
             write_queue: most(settings.queue_size.as_len()),
             responses: most(response_bytes(settings, kvs_system::memory::limit())),
             waiting_uploads: most(WAITING_UPLOADS.into()),
+            upload_seats: shared(threads, cores),
+            response_seats: shared(threads, half),
             streams: connections(settings.limits.streams_total),
             blocking_queries: connections(settings.limits.blocking_queries),
             watcher_reads: shared(8, 4),
+            loads: shared(8, 4),
             comparisons: shared(half, half),
             schema_checks: shared(half, half),
             long_work: shared(threads, threads / 2),

@@ -49,6 +49,19 @@ fn users_take_turns_however_many_requests_one_has_queued() {
 }
 
 #[test]
+fn older_work_goes_before_the_other_requests_of_its_user_but_not_before_other_users() {
+    let (pool, since) = (Pool::new(1, 1), monotonic());
+    let first = pool.try_take(user(1), 1);
+    let [_newer, other] = [1, 2].map(|number| queued(&pool, number, 1));
+    let mut older =
+        pool.take_since(user(1), 1, since.checked_sub(Duration::from_millis(1))).boxed();
+    assert!((&mut older).now_or_never().is_none());
+    drop(first);
+    assert!(other.now_or_never().is_some());
+    assert!(older.now_or_never().is_some());
+}
+
+#[test]
 fn a_small_request_passes_a_large_one_unless_its_user_holds_more() {
     let pool = Pool::new(10, 10);
     let _held = pool.try_take(user(1), 7);

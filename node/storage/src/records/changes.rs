@@ -84,12 +84,16 @@ impl<P> Change<P> {
     /// Turns the write of a value that expired before `position` into its expiry: the value arrived late, so its expiry is
     /// not among those that follow `position`.
     pub(super) fn into_expiry_if_before(self, position: Timestamp, now: UnixMillis) -> Self {
-        // A position is never before the purge horizon, which the time may be.
-        let early = self.head.early_expiry().filter(|expiry| expiry.millis() <= now);
-        let is_expired = self.operation == Operation::Put
-            && early.or(self.head.absent_from()).is_some_and(|expiry| expiry < position);
+        let is_expired =
+            self.operation == Operation::Put && has_expired_before(&self.head, position, now);
         if is_expired { Self { operation: Operation::Expire, ..self } } else { self }
     }
+}
+
+pub(super) fn has_expired_before(head: &Head, position: Timestamp, now: UnixMillis) -> bool {
+    // A position is never before the purge horizon, which the time may be.
+    let early = head.early_expiry().filter(|expiry| expiry.millis() <= now);
+    early.or(head.absent_from()).is_some_and(|expiry| expiry < position)
 }
 
 /// A position in the commit order of one node, the first part of a [`ChangesCursor`](super::ChangesCursor).

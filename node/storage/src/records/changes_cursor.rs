@@ -1,14 +1,17 @@
 //! The cursor of `_changes`, which every node of the cluster understands.
 
+use std::ops::Range;
 use std::sync::Arc;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use kvs_core::id::NodeTag;
 use kvs_core::seen::Seen;
 use kvs_core::{NodeId, Timestamp, UnixMillis};
 use serde::Serialize;
 
 use super::changes_received::Received;
-use super::page::number;
+use super::page::{join, number};
 use super::{Cursor, LocalPosition, Present};
 
 /// The position in one node's log, and what the reader has seen. Another node sends what is not among that, then goes
@@ -230,6 +233,12 @@ impl ChangesCursor {
         self.scan.is_some()
     }
 
+    /// Whether it is getting all of that content, and not only what it lacked on another node.
+    #[doc(hidden)]
+    pub fn is_loading(&self) -> bool {
+        self.is_scanning() && self.seen().is_some_and(|seen| seen == Seen::default())
+    }
+
     /// The same position, but before the end of the scan that `earlier` is in. Nothing is sent twice for that.
     #[must_use]
     pub fn still_scanning(&self, earlier: &Self) -> Self {
@@ -254,6 +263,40 @@ impl Scan {
     fn sent(&self) -> Option<Seen> {
         let (_, node_seen) = decode_seen(&self.node_seen)?;
         Some(node_seen.up_to(self.next.before()))
+    }
+}
+
+/// The texts of a cursor within a scan at any [`Scan::next`]. Only the characters with that time are encoded anew.
+pub(super) struct ScanTexts {
+    bytes: Vec<u8>,
+    text: Vec<u8>,
+    /// Where the time is in `bytes`.
+    time: Range<usize>,
+}
+
+impl ScanTexts {
+    pub(super) fn of(cursor: &ChangesCursor) -> Self {
+        let parts = cursor.parts();
+        // The rest of the scan and the received writes follow it.
+        let later = 2 + cursor.received.parts().len();
+        let end = join(ChangesCursor::TAG, &parts[..parts.len() - later]).len();
+        let bytes = join(ChangesCursor::TAG, &parts);
+        let text = URL_SAFE_NO_PAD.encode(&bytes).into_bytes();
+        Self { bytes, text, time: end - size_of::<u64>()..end }
+    }
+
+    pub(super) const fn len(&self) -> usize {
+        self.text.len()
+    }
+
+    pub(super) fn at(&mut self, next: Timestamp) -> &[u8] {
+        self.bytes[self.time.clone()].copy_from_slice(&next.bits().to_be_bytes());
+        // Base64 turns each three bytes into four characters.
+        let (first, end) = (self.time.start / 3, self.time.end.div_ceil(3));
+        let groups = &self.bytes[3 * first..3 * end];
+        // The text has room for them.
+        let _ = URL_SAFE_NO_PAD.encode_slice(groups, &mut self.text[4 * first..]);
+        &self.text
     }
 }
 

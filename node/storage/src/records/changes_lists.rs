@@ -21,7 +21,7 @@ const MAX_LISTS: usize = 256;
 /// What a row of a list takes besides its own bytes.
 const ROW_BYTES: usize = 32;
 /// Reading this many bytes of a value costs about as much as reading another row.
-const BYTES_PER_ROW: usize = 4 << 10;
+pub(super) const BYTES_PER_ROW: usize = 4 << 10;
 
 /// The lists of a node. The one that was used last is at the back.
 #[derive(Debug, Default)]

@@ -8,6 +8,7 @@
 //! - a clock that was far ahead has reported expiries to it, or
 //! - a clock that was behind the purge horizon has given it a value that expires before that horizon.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -59,20 +60,32 @@ impl View<'_> {
             next.position = page.next.unwrap_or(next.position);
             more = has_more;
         }
-        let writes = items.iter().flat_map(Change::writes).chain(start.received.writes());
-        // A scan relies on all that this snapshot has, also on writes that the node has yet to announce.
-        let members = present.coverage.iter().flat_map(|coverage| coverage.known.iter());
-        let relied_on = members.filter(|_| next.scan.is_some());
-        let relied_on = relied_on.map(|node| (NodeTag::of(*node), Timestamp::MAX));
-        let present = self.with_intervals(present, writes.chain(relied_on))?;
-        if next.scan.as_ref().is_some_and(|scan| scan.next < Timestamp::MAX) {
-            next.add_writes(self.latest_writes(&present)?.into_iter(), &present);
-        }
+        let writes = items.iter().flat_map(Change::writes);
+        let present = self.rely_on_snapshot(&mut next, writes, present)?;
         let mut changes = Changes { items, next, more, is_whole: false };
         changes.separate_positions(start);
         changes.limit_validity();
         changes.finish(&present);
         Ok(Some(changes))
+    }
+
+    /// Returns what the node has, with the intervals that a reader needs after a page with these writes.
+    pub(super) fn rely_on_snapshot<'a>(
+        &self,
+        next: &mut ChangesCursor,
+        writes: impl Iterator<Item = (NodeTag, Timestamp)>,
+        present: &'a Present,
+    ) -> Result<Cow<'a, Present>, StoreError> {
+        // A scan relies on all that this snapshot has, also on writes that the node has yet to announce.
+        let members = present.coverage.iter().flat_map(|coverage| coverage.known.iter());
+        let relied_on = members.filter(|_| next.scan.is_some());
+        let relied_on = relied_on.map(|node| (NodeTag::of(*node), Timestamp::MAX));
+        let writes = writes.chain(next.received.writes()).chain(relied_on);
+        let present = self.with_intervals(present, writes)?;
+        if next.scan.as_ref().is_some_and(|scan| scan.next < Timestamp::MAX) {
+            next.add_writes(self.latest_writes(&present)?.into_iter(), &present);
+        }
+        Ok(present)
     }
 
     /// The cursor to read from; `None` if the reader has to start over. The floor comes from the snapshot that is read, so
@@ -96,7 +109,7 @@ impl View<'_> {
 
     /// Adds changes that the reader lacks, in the order of time. Those with the same timestamp stay together, since they
     /// have the same position. Returns whether those were all, and there is room for more.
-    fn unseen_changes(
+    pub(super) fn unseen_changes(
         &self,
         prefixes: &[Prefix],
         at: &mut ChangesCursor,

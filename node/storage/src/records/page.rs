@@ -22,14 +22,7 @@ pub trait Cursor: Sized {
     fn from_parts(parts: &[&[u8]]) -> Option<Self>;
 
     fn to_text(&self) -> String {
-        let mut bytes = vec![Self::TAG];
-        for part in self.parts() {
-            // Parts are numbers and keys of rows, far shorter than 64 KiB.
-            let length = u16::try_from(part.len()).unwrap_or(u16::MAX);
-            bytes.extend(length.to_be_bytes());
-            bytes.extend(part);
-        }
-        URL_SAFE_NO_PAD.encode(bytes)
+        URL_SAFE_NO_PAD.encode(join(Self::TAG, &self.parts()))
     }
 
     fn from_text(text: &str) -> Result<Self, BadCursor> {
@@ -43,6 +36,17 @@ pub trait Cursor: Sized {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("not a cursor of this list; leave it out to start from the beginning")]
 pub struct BadCursor;
+
+pub(super) fn join(tag: u8, parts: &[Vec<u8>]) -> Vec<u8> {
+    let mut bytes = vec![tag];
+    for part in parts {
+        // Parts are numbers and keys of rows, far shorter than 64 KiB.
+        let length = u16::try_from(part.len()).unwrap_or(u16::MAX);
+        bytes.extend(length.to_be_bytes());
+        bytes.extend(part);
+    }
+    bytes
+}
 
 fn split(mut bytes: &[u8]) -> Option<Vec<&[u8]>> {
     let mut parts = Vec::new();

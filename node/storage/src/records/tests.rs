@@ -1,4 +1,5 @@
 mod lists;
+mod loads;
 mod past;
 mod permissions;
 mod since;

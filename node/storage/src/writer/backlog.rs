@@ -16,10 +16,6 @@ use super::worker::{Request, Submission, WriteReply};
 
 /// The most that a light user has queued. Writing it takes about as long as a flush.
 const LIGHT_BYTES: usize = 256 << 10;
-/// A light user also waits for the commit that is running. So after one was favoured, so many of the others are short.
-const SHORT_COMMITS: usize = 16;
-/// A short commit of this size takes no more writes.
-const SHORT_BYTES: usize = 64 << 10;
 
 pub(super) struct Backlog {
     arriving: Receiver<Request>,
@@ -28,23 +24,15 @@ pub(super) struct Backlog {
     favoured: VecDeque<Request>,
     /// Whether the last request was one of these.
     was_favoured: bool,
-    short_commits: usize,
 }
 
 impl Backlog {
     pub(super) const fn new(arriving: Receiver<Request>) -> Self {
-        Self {
-            arriving,
-            waiting: VecDeque::new(),
-            favoured: VecDeque::new(),
-            was_favoured: false,
-            short_commits: 0,
-        }
+        Self { arriving, waiting: VecDeque::new(), favoured: VecDeque::new(), was_favoured: false }
     }
 
     pub(super) fn next(&mut self, deadline: Option<Instant>) -> Result<Request, RecvTimeoutError> {
         self.was_favoured = !self.favoured.is_empty();
-        self.short_commits = self.short_commits.saturating_sub(1);
         match (self.favoured.pop_front().or_else(|| self.waiting.pop_front()), deadline) {
             (Some(request), _) => Ok(request),
             (None, None) => Ok(self.arriving.recv()?),
@@ -54,14 +42,8 @@ impl Backlog {
         }
     }
 
-    /// The next request, if it can join a group of this size.
-    pub(super) fn next_of_group(
-        &mut self,
-        bytes: usize,
-    ) -> Option<(Submission, oneshot::Sender<WriteReply>)> {
-        if !self.was_favoured && self.short_commits > 0 && bytes >= SHORT_BYTES {
-            return None;
-        }
+    /// The next request, if it can join a group.
+    pub(super) fn next_of_group(&mut self) -> Option<(Submission, oneshot::Sender<WriteReply>)> {
         if self.waiting.is_empty() {
             self.waiting.extend(self.arriving.try_recv());
         }
@@ -87,9 +69,6 @@ impl Backlog {
         };
         if self.waiting.iter().any(is_light) {
             (self.favoured, self.waiting) = self.waiting.drain(..).partition(is_light);
-            if queued.values().any(|bytes| *bytes > LIGHT_BYTES) {
-                self.short_commits = SHORT_COMMITS;
-            }
         }
     }
 }
@@ -136,6 +115,5 @@ mod tests {
             of_client(&backlog.next(None).unwrap()).unwrap().writes.len()
         });
         assert_eq!(sizes, [1, 2_001, 1, 2_002]);
-        assert!(backlog.next_of_group(SHORT_BYTES).is_none() && backlog.next_of_group(1).is_some());
     }
 }

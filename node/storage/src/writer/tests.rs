@@ -237,6 +237,30 @@ async fn a_full_queue_refuses_writes_and_waiting_ones_form_one_group() {
 }
 
 #[tokio::test]
+async fn large_writes_share_a_commit_unless_the_node_is_shared() {
+    for (is_shared, commits) in [(false, 1), (true, 3)] {
+        let (store, open, begins) = FaultyStore::gated([Ok(())]);
+        let (writer, thread) = start_on(store, Durability::Sync, 4 << 20);
+        writer.sharing().note(Subject::Anonymous);
+        if is_shared {
+            writer.sharing().note(Subject::User(kvs_core::UserId::new(Uuid::nil())));
+        }
+        let enqueue = |number| {
+            let write = put_with(&format!("k{number}"), &"1".repeat(100_000), Expiry::Never);
+            writer.enqueue_from_client(Subject::Anonymous, vec![write], Request::Write).unwrap()
+        };
+        begins.recv().unwrap();
+        let _running = enqueue(0);
+        begins.recv().unwrap();
+        let waiting: Vec<_> = (1..=6).map(enqueue).collect();
+        (0..7).for_each(|_| open.send(Ok(())).unwrap());
+        futures_util::future::try_join_all(waiting).await.unwrap();
+        thread.stop().unwrap();
+        assert_eq!(writer.metrics().groups.load(Ordering::Relaxed), 1 + commits);
+    }
+}
+
+#[tokio::test]
 async fn a_failed_group_does_not_count_as_having_saved_the_clock() {
     let (store, _open, _begins) = FaultyStore::gated([Ok(()), Err(FULL), Ok(())]);
     let (writer, thread) = start_on(store.clone(), Durability::Sync, 1 << 20);

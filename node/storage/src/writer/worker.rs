@@ -23,13 +23,15 @@ use super::{
 };
 use crate::audit_log::AuditEvent;
 use crate::local::InitialState;
-use crate::pool::Lease;
+use crate::pool::{Lease, Sharing};
 use crate::store::{Batch, DiskSpace, Flush, OwnedRow, StoreError};
 
 /// A group with this many writes takes no more.
 const GROUP_WRITES: usize = 1_024;
 /// A group of this size takes no more writes.
 const GROUP_BYTES: usize = 4 << 20;
+/// The same on a [shared](Sharing) node. Large groups save flushes, but a write waits for the commit that is running.
+const SHARED_GROUP_BYTES: usize = 128 << 10;
 /// Records purged at once, so that purging never delays writes for long.
 pub(super) const PURGE_STEP: usize = 512;
 /// Approximate size of an event for the tamper-evident log while it waits.
@@ -111,6 +113,7 @@ pub(super) struct Worker {
     parts: WriterParts,
     requests: Backlog,
     pacer: Arc<Pacer>,
+    sharing: Arc<Sharing>,
     metrics: Arc<WriterMetrics>,
     committed: watch::Sender<u64>,
     /// When the next sync is due, if any write needs one.
@@ -145,8 +148,8 @@ impl Pending {
         self.events.extend(submission.events);
     }
 
-    fn is_full(&self) -> bool {
-        self.writes.len() >= GROUP_WRITES || self.bytes >= GROUP_BYTES
+    fn is_full(&self, limit: usize) -> bool {
+        self.writes.len() >= GROUP_WRITES || self.bytes >= limit
     }
 }
 
@@ -184,6 +187,7 @@ impl Worker {
         parts: WriterParts,
         requests: Receiver<Request>,
         pacer: Arc<Pacer>,
+        sharing: Arc<Sharing>,
         metrics: Arc<WriterMetrics>,
         committed: watch::Sender<u64>,
     ) -> Self {
@@ -191,6 +195,7 @@ impl Worker {
             parts,
             requests: Backlog::new(requests),
             pacer,
+            sharing,
             metrics,
             committed,
             next_sync_at: None,
@@ -310,8 +315,9 @@ impl Worker {
         pending.add(submission, reply);
         // On a full disk, each submission is refused or applied by itself.
         if space.as_ref().is_ok_and(|space| space.allows_writes()) {
-            while !pending.is_full()
-                && let Some((submission, reply)) = self.requests.next_of_group(pending.bytes)
+            let limit = if self.sharing.is_shared() { SHARED_GROUP_BYTES } else { GROUP_BYTES };
+            while !pending.is_full(limit)
+                && let Some((submission, reply)) = self.requests.next_of_group()
             {
                 pending.add(submission, reply);
             }

@@ -14,15 +14,15 @@ use crate::wait;
 
 const INSTANCE: &str = "settle=10, instance";
 
-struct Served {
-    node: SecuredNode,
-    url: String,
+pub(super) struct Served {
+    pub(super) node: SecuredNode,
+    pub(super) url: String,
     shutdown: CancellationToken,
     serving: JoinHandle<()>,
 }
 
 impl Served {
-    async fn start(is_member: bool) -> Self {
+    pub(super) async fn start(is_member: bool) -> Self {
         let node = SecuredNode::with(|it| (it.port, it.clustering_enabled) = (0, is_member)).await;
         let (running, shutdown) = (&node.running.node, CancellationToken::new());
         let server = Server::bind(running.database().settings()).unwrap();
@@ -32,7 +32,13 @@ impl Served {
         Self { node, url, shutdown, serving }
     }
 
-    async fn open(&self, token: &str, prefix: &str, prefer: &str, after: &str) -> Events {
+    pub(super) async fn open(
+        &self,
+        token: &str,
+        prefix: &str,
+        prefer: &str,
+        after: &str,
+    ) -> Events {
         let request = Client::new().get(format!("{}/kv/{prefix}/_changes?after={after}", self.url));
         Events::open(request.bearer_auth(token).header("prefer", prefer)).await
     }
@@ -67,14 +73,14 @@ impl Served {
         wait::until("the node has asked", read).await
     }
 
-    async fn stop(self) {
+    pub(super) async fn stop(self) {
         self.shutdown.cancel();
         self.serving.await.unwrap();
         self.node.stop().await;
     }
 }
 
-async fn until(events: &mut Events, name: &str) -> Event {
+pub(super) async fn until(events: &mut Events, name: &str) -> Event {
     loop {
         let event = events.next().await.expect("an event");
         if event.name == name {

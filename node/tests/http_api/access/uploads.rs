@@ -1,4 +1,4 @@
-//! The bodies of requests share the memory of responses.
+//! The bodies of requests share the memory of responses, and both need seats on a shared node.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -53,6 +53,42 @@ async fn every_large_body_waits_for_room_before_it_is_read() {
         assert!(was_read.load(Ordering::Relaxed) && answer.status != 503, "{line}: {answer:?}");
         assert_eq!(pool.used(), 0, "{line}");
     }
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn large_requests_wait_for_seats_once_a_second_user_has_come() {
+    let node = SecuredNode::start().await;
+    let quiet = node.user("quiet", &["read"]).await;
+    let pools = node.running.node.database().pools();
+    let (uploads, responses) = (pools.upload_seats.clone(), pools.response_seats.clone());
+    let all: Vec<_> = [&uploads, &responses]
+        .into_iter()
+        .flat_map(|pool| std::iter::from_fn(|| pool.try_take(Subject::Node, 1)))
+        .collect();
+    let value = json!("x".repeat(4 * LARGE)).to_string();
+    node.as_root("PUT /kv/a/large", value.clone()).await.expect(201);
+    node.as_root("GET /kv/a/_tree", "").await.expect(200);
+
+    node.call(&quiet, "GET /kv/b", "").await.expect(404);
+    let (body, was_read) = watched();
+    let meanwhile = async {
+        until("all wait", async || (uploads.waiting(), responses.waiting()) == (2, 1)).await;
+        assert!(!was_read.load(Ordering::Relaxed));
+        node.as_root("PUT /kv/small", "1").await.expect(201);
+        node.as_root("GET /kv/a/_ls", "").await.expect(200);
+        drop(all);
+    };
+    let (with_length, without, list, ()) = tokio::join!(
+        node.as_root("PUT /kv/c", value),
+        node.as_root("PUT /kv/d", body),
+        node.as_root("GET /kv/a/_tree", ""),
+        meanwhile,
+    );
+    with_length.expect(201);
+    without.expect(400);
+    list.expect(200);
+    until("the refused one has left", async || uploads.used() + responses.used() == 0).await;
     node.stop().await;
 }
 

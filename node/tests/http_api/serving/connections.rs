@@ -316,6 +316,11 @@ async fn idle_connections_do_not_delay_a_drain() {
     let _ended = silent.read_to_end(&mut rest).await;
 }
 
+async fn put_text(client: &reqwest::Client, url: String, bytes: usize) -> u16 {
+    let request = client.put(url).header("content-type", "text/plain");
+    request.body(vec![b'x'; bytes]).send().await.unwrap().status().as_u16()
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn uploads_that_wait_for_memory_do_not_stall_their_http_2_connection() {
     let served = serve_with(|_settings| {}).await;
@@ -323,10 +328,7 @@ async fn uploads_that_wait_for_memory_do_not_stall_their_http_2_connection() {
     let (pool, places) = (pools.responses.clone(), pools.waiting_uploads.capacity());
     let all = pool.try_take(kvs_core::audit::Subject::Node, usize::MAX).unwrap();
     let client = reqwest::Client::builder().http2_prior_knowledge().build().unwrap();
-    let put = async |bytes: usize| {
-        let request = client.put(served.url("/kv/a")).header("content-type", "text/plain");
-        request.body(vec![b'x'; bytes]).send().await.unwrap().status().as_u16()
-    };
+    let put = |bytes| put_text(&client, served.url("/kv/a"), bytes);
     assert_eq!(put(1).await, 201);
     let meanwhile = async {
         crate::wait::until("all places are taken", async || pool.waiting() == places).await;
@@ -335,6 +337,30 @@ async fn uploads_that_wait_for_memory_do_not_stall_their_http_2_connection() {
     };
     let uploads = futures_util::future::join_all((0..places).map(|_| put(300_000)));
     assert_eq!(tokio::join!(uploads, meanwhile).0, vec![200; places]);
+    drop(client);
+    served.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn uploads_that_wait_for_seats_neither_stall_their_http_2_connection_nor_are_refused() {
+    use kvs_core::audit::Subject;
+
+    let served = serve_with(|_settings| {}).await;
+    let database = served.node.database();
+    database.writer().sharing().note(Subject::User(kvs_core::UserId::new(uuid::Uuid::nil())));
+    // Together, they exceed the window of the connection.
+    let count = database.pools().waiting_uploads.capacity() + 16;
+    let seats = database.pools().upload_seats.clone();
+    let all = seats.try_take(Subject::Node, usize::MAX).unwrap();
+    let client = reqwest::Client::builder().http2_prior_knowledge().build().unwrap();
+    let put = |bytes| put_text(&client, served.url("/kv/a"), bytes);
+    assert_eq!(put(1).await, 201);
+    let meanwhile = async {
+        crate::wait::until("all wait", async || seats.waiting() == count).await;
+        drop(all);
+    };
+    let uploads = futures_util::future::join_all((0..count).map(|_| put(300_000)));
+    assert_eq!(tokio::join!(uploads, meanwhile).0, vec![200; count]);
     drop(client);
     served.stop().await;
 }

@@ -1,5 +1,6 @@
 //! Feeds a replica with a stream, and decides when and how to load all keys.
 
+use std::collections::HashMap;
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout};
@@ -13,10 +14,10 @@ use crate::client::follow::read::Read;
 use crate::client::retry;
 use crate::client::servers::SECOND;
 use crate::client::watch::Received;
-use crate::client::watch::copying::{Mark, SETTLE};
+use crate::client::watch::copying::{Mark, Preferences, SETTLE};
 use crate::{
     Change, ChangeOp, ChangesQuery, ClientError, Follow, FollowEvent, FullChange, Listing,
-    Selection, TreeItem, WatchUpdate,
+    Selection, TreeItem, VersionDigest, WatchUpdate,
 };
 
 /// How long the stream may wait for the read that extends the session.
@@ -54,6 +55,10 @@ pub(super) struct Follower<H> {
     knows_node: bool,
     /// How many keys the present load has listed in vain.
     unselected: usize,
+    /// The id and the timestamp of the values that the stream has beside the selected ones. The node's digest has them too.
+    extra_versions: HashMap<String, (Uuid, u64)>,
+    /// Those from before the present load, which count again if the node skips its listing.
+    earlier_extra_versions: HashMap<String, (Uuid, u64)>,
     reread_pause: Duration,
     reload_at: Option<Instant>,
     ticked_at: Instant,
@@ -95,6 +100,8 @@ impl<H: Holder> Follower<H> {
             was_behind: false,
             knows_node: false,
             unselected: 0,
+            extra_versions: HashMap::new(),
+            earlier_extra_versions: HashMap::new(),
             reread_pause: FIRST_REREAD,
             reload_at: None,
             ticked_at: Instant::now(),
@@ -112,20 +119,39 @@ impl<H: Holder> Follower<H> {
             .inspect(|replica| stream.position().or(replica.cursor()).map(str::to_owned));
         self.due = (self.loader != Loader::Stream).then_some(Request::Load);
         match self.loader {
-            Loader::Stream => self.open(stream, Some(ChangesQuery::START), position),
-            Loader::Requests => self.open(stream, position.as_deref(), None),
+            Loader::Stream => {
+                let digest = self.take_digest();
+                self.open(stream, Some(ChangesQuery::START), position).digest = digest;
+            }
+            Loader::Requests => {
+                self.open(stream, position.as_deref(), None);
+            }
             Loader::RequestsOnly => {}
         }
+    }
+
+    /// Returns the digest of all values that the stream has sent, if the next listing can be skipped.
+    fn take_digest(&mut self) -> Option<String> {
+        let mut extra = std::mem::take(&mut self.extra_versions);
+        let digest = self.holder.inspect(|replica| {
+            extra.retain(|key, _| !replica.selection().has_key(key));
+            let items = replica.items().values().map(|it| (it.key.as_str(), it.uuid, it.timestamp));
+            let extra = extra.iter().map(|(key, (uuid, at))| (key.as_str(), *uuid, *at));
+            replica.can_skip_listing().then(|| VersionDigest::of(items.chain(extra)))
+        });
+        self.earlier_extra_versions = extra;
+        digest
     }
 
     /// Ends a load by the stream, and uses requests from now on.
     pub(super) fn load_by_requests(&mut self, stream: &mut Follow) {
         (self.loader, self.due) = (Loader::Requests, Some(Request::Load));
+        self.extra_versions = HashMap::new();
         self.rewind(stream);
     }
 
     pub(super) fn reload_within(&mut self, pause: Duration) {
-        let at = Instant::now() + pause;
+        let at = Instant::now() + spread(pause);
         self.reload_at = Some(self.reload_at.map_or(at, |planned| planned.min(at)));
     }
 
@@ -178,6 +204,9 @@ impl<H: Holder> Follower<H> {
             // An older node can only send a reset, which comes first.
             _ => self.knows_node || stream.opening().is_some_and(|opening| !opening.settles),
         };
+        if matches!(received, Some(Received::Mark(Mark::Unchanged))) {
+            self.extra_versions = std::mem::take(&mut self.earlier_extra_versions);
+        }
         match received {
             Some(Received::Mark(mark)) => Ok(self.apply(Input::Mark(mark), stream)),
             Some(Received::Event(FollowEvent::Update(WatchUpdate::Change(full)))) => {
@@ -194,15 +223,21 @@ impl<H: Holder> Follower<H> {
         self.open(stream, cursor.as_deref(), None);
     }
 
-    fn open(&self, stream: &mut Follow, after: Option<&str>, reload: Option<String>) {
+    fn open<'a>(
+        &self,
+        stream: &'a mut Follow,
+        after: Option<&str>,
+        reload: Option<String>,
+    ) -> &'a mut Preferences {
         let preferences = stream
             .reopen(self.holder.inspect(|replica| replica.selection().changes()).after(after));
         preferences.rewind.take_if(|_| reload.is_none());
-        preferences.reload = reload;
+        (preferences.reload, preferences.digest) = (reload, None);
         preferences.is_saved = self.holder.inspect(Replica::is_saved);
         preferences.settle = self.proof_wait.as_secs().max(1).try_into().ok();
         preferences.is_instance = self.respondent.is_some();
         preferences.keeps_store.get_or_insert(false);
+        preferences
     }
 
     fn note(&mut self, event: FollowEvent, stream: &mut Follow) -> Step {
@@ -230,11 +265,18 @@ impl<H: Holder> Follower<H> {
     }
 
     fn change(&mut self, full: FullChange, stream: &mut Follow) -> Result<Step, ClientError> {
-        let Change { op, key, .. } = &full.change;
+        let Change { op, key, uuid, timestamp, .. } = &full.change;
         let is_selected = |keys: &Selection| {
             keys.has_key(key) || *op == ChangeOp::Metadata && keys.has_below(key)
         };
         if !self.holder.inspect(|replica| is_selected(replica.selection())) {
+            // A mistake here only makes the digest differ.
+            let has_room = self.extra_versions.len() <= MAX_UNSELECTED;
+            if *op == ChangeOp::Put && has_room && self.loader == Loader::Stream {
+                self.extra_versions.insert(key.clone(), (*uuid, *timestamp));
+            } else if *op != ChangeOp::Metadata {
+                self.extra_versions.remove(key);
+            }
             self.unselected += usize::from(self.holder.inspect(Replica::is_loading));
             if self.unselected > MAX_UNSELECTED && self.loader == Loader::Stream {
                 self.load_by_requests(stream);
@@ -286,6 +328,7 @@ impl<H: Holder> Follower<H> {
         if effects.has_loaded {
             stream.finish_load();
             (self.reload_at, self.is_anchored, self.unselected) = (None, false, 0);
+            self.earlier_extra_versions = HashMap::new();
         }
         let has_news = effects.has_loaded || !effects.changed.is_empty();
         if has_news
@@ -324,11 +367,35 @@ impl<H: Holder> Follower<H> {
     }
 }
 
+/// Shortens the regular pause by up to a half, so that copies which have started together do not reload together.
+fn spread(pause: Duration) -> Duration {
+    if pause < RELOAD_INTERVAL {
+        return pause;
+    }
+    let share = f64::from(Uuid::new_v4().as_fields().0) / f64::from(u32::MAX);
+    pause.div_f64(2.0).mul_f64(1.0 + share)
+}
+
 fn as_change(TreeItem { key, uuid, timestamp, expires, value }: TreeItem) -> FullChange {
     let (op, origin, cursor) = (ChangeOp::Put, Uuid::nil(), String::new());
     FullChange {
         change: Change { op, key, uuid, timestamp, origin, expires, cursor },
         order: None,
         value: Some(value),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn only_regular_reloads_are_spread_and_none_is_delayed() {
+        let minutes: BTreeSet<_> =
+            (0..500).map(|_| spread(RELOAD_INTERVAL).as_secs() / 60).collect();
+        assert_eq!(minutes, (5..10).collect());
+        assert_eq!(spread(RELOAD_SOON), RELOAD_SOON);
     }
 }

@@ -15,7 +15,8 @@ use super::cache::Saved;
 use crate::client::watch::copying::{ANY_TIME, Mark, Opening};
 use crate::{ChangeOp, FullChange, Selection, TreeItem};
 
-/// Nodes before 0.5 do not report every change of permissions, and none reports that a key has got another owner.
+/// The longest time between two reloads. Nodes before 0.5 do not report every change of permissions, and none reports that a key
+/// has got another owner.
 pub(super) const RELOAD_INTERVAL: Duration = Duration::from_mins(10);
 /// Several changes of metadata usually come together.
 pub(super) const RELOAD_SOON: Duration = Duration::from_secs(1);
@@ -214,6 +215,7 @@ impl Replica {
                 self.mark(Mark::CaughtUp { lacks, is_whole }, moment, &mut effects);
             }
             Input::Mark(Mark::NewRights) => self.needs_reload = true,
+            Input::Mark(Mark::Unchanged) => self.list_all_items(),
             Input::Mark(mark) => self.mark(mark, moment, &mut effects),
             Input::Tick => self.expire(moment.node_now, &mut effects),
         }
@@ -296,7 +298,7 @@ impl Replica {
             Mark::Settled { is_whole } => is_whole,
             Mark::EndOfRead { .. } if self.is_settled.is_none() => true,
             Mark::EndOfRead { is_within_event: false } if self.is_settled == Some(true) => true,
-            Mark::EndOfRead { .. } | Mark::NewRights => return,
+            Mark::EndOfRead { .. } | Mark::NewRights | Mark::Unchanged => return,
         };
         self.note_settled(is_whole);
         if !self.conclude_load(moment, effects) {

@@ -13,7 +13,9 @@ use wiremock::{
 };
 
 use super::{UUID, events, problem_of_kind, server};
-use crate::{BindError, Client, Endpoint, Follow, SESSION_INVALID, Selection, Subscriber};
+use crate::{
+    BindError, Client, Endpoint, Follow, SESSION_INVALID, Selection, Subscriber, VersionDigest,
+};
 
 const DEADLINE: Duration = Duration::from_secs(30);
 
@@ -67,11 +69,26 @@ async fn an_empty_copy_is_strict_once_it_has_loaded_and_reloads_from_its_cursor(
     let _live = client.live("shop/").await.expect("loaded");
     eventually(async || preferences(&server).await.len() >= 4).await;
     let strict = "settle=10, handling=strict, store=same, instance, wait=1";
-    let reload = "settle=10, reload=loaded, handling=strict, store=same, instance, wait=1";
+    let reload = format!("10, reload=loaded, digest={},", VersionDigest::of([]));
     assert_eq!(
         preferences(&server).await[..4],
-        ["settle=10, store=any, instance, wait=1", strict, reload, strict]
+        ["settle=10, store=any, instance, wait=1", strict, &strict.replace("10,", &reload), strict]
     );
+}
+
+#[tokio::test]
+async fn a_digest_is_not_repeated_after_a_connection_has_begun_to_replace_the_content() {
+    let (server, client) = server().await;
+    let load = stream(&format!("{}event: rights\ndata: {{}}\n\n", caught_up("loaded")));
+    Mock::given(any()).respond_with(load).up_to_n_times(1).mount(&server).await;
+    let broken = events(String::new()).append_header("preference-applied", "settle=10");
+    Mock::given(any()).respond_with(broken).mount(&server).await;
+    let _live = client.live("shop").await.expect("loaded");
+    let have_digests = async || -> Vec<_> {
+        let reloads = preferences(&server).await.into_iter().filter(|it| it.contains("reload="));
+        reloads.map(|it| it.contains("digest=")).collect()
+    };
+    eventually(async || have_digests().await == [true, false]).await;
 }
 
 #[tokio::test]

@@ -31,6 +31,8 @@ pub(in crate::client) struct Preferences {
     pub(in crate::client) is_saved: bool,
     /// The cursor before a reload, until the node has sent a new one.
     pub(in crate::client) reload: Option<String>,
+    /// The digest of the content before a reload, with which the node can skip the listing.
+    pub(in crate::client) digest: Option<String>,
     /// The cursor before a reload at a node of 0.2, which ignores `reload`. The stream continues from it afterwards, so that
     /// a lost write still causes a reset.
     pub(in crate::client) rewind: Option<String>,
@@ -64,6 +66,8 @@ pub(in crate::client) enum Mark {
     Settled { is_whole: bool },
     /// All keys have been sent. A node that is behind lacks writes from before the reload.
     CaughtUp { lacks: Option<Span>, is_whole: bool },
+    /// The node would list exactly the versions of the reader's digest, and sends none of them.
+    Unchanged,
     /// All complete events of one read from the network have been returned. A heartbeat is such a read too.
     EndOfRead { is_within_event: bool },
     /// The caller's scopes or groups have changed.
@@ -113,6 +117,7 @@ impl Preferences {
     pub(in crate::client) fn header(&self, session_wait: Option<u32>) -> String {
         let mut all = vec![format!("settle={}", self.settle.unwrap_or(SETTLE))];
         all.extend(self.reload.as_ref().map(|cursor| format!("reload={cursor}")));
+        all.extend(self.digest.as_ref().map(|digest| format!("digest={digest}")));
         all.extend(self.is_strict.then(|| "handling=strict".to_owned()));
         all.extend(
             self.keeps_store.map(|keeps| if keeps { "store=same" } else { "store=any" }.to_owned()),
@@ -123,6 +128,8 @@ impl Preferences {
     }
 
     pub(super) fn open(&mut self, headers: &HeaderMap, lists_all: bool) -> Opening {
+        // This connection may begin to replace the content, and the next one must then list all keys.
+        self.digest = None;
         let settles = is_applied(headers, "settle");
         if !lists_all {
             return Opening { settles, start: Start::Resumed };
@@ -151,6 +158,7 @@ impl Mark {
                 lacks: data.lacks.or(data.behind.then_some(ANY_TIME)),
                 is_whole: data.whole != Some(false),
             },
+            "unchanged" => |_| Self::Unchanged,
             "rights" => |_| Self::NewRights,
             _ => return Ok(None),
         };

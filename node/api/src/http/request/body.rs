@@ -1,7 +1,8 @@
 //! Reads the body of a request within the limits of size, time and memory.
 //!
 //! A large body waits for all of its [room](Room) before it is read. If it took the room as it arrives, many half-received
-//! bodies could wait for each other. In return, a slow one must give way to the requests that it keeps waiting.
+//! bodies could wait for each other. In return, a slow one must give way to the requests that it keeps waiting. It then
+//! waits for a [`Seat`], while its room covers what has arrived.
 
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ use kvs_runtime::database::{Database, WAITING_UPLOADS};
 use kvs_storage::caller::Caller;
 use tokio::time::timeout;
 
+use super::seat::Seat;
 use crate::http::{Access, App, BodyRule, Problem, Route};
 use crate::operations::room::{Room, SMALL_RESPONSE};
 use crate::operations::{Error, scopes};
@@ -32,14 +34,14 @@ const PACE_INTERVAL: Duration = Duration::from_secs(2);
 /// Any other body is complete in half of the time for which a request waits for room.
 const PACE_PARTS: usize = 5;
 
-/// Reads the body, unless the route ignores it. Also returns the room of a large one.
+/// Reads the body, unless the route ignores it. Also returns the room and the seat of a large one.
 pub(super) async fn read(
     app: &App,
     route: &Route,
     caller: &Caller,
     version: Version,
     body: &mut Body,
-) -> Result<(Bytes, Option<Room>), Problem> {
+) -> Result<(Bytes, Option<Room>, Option<Seat>), Problem> {
     let (database, is_stream) = (app.node.database(), version >= Version::HTTP_2);
     let limits = &database.settings().limits;
     let (what, limit) = match route.body {
@@ -49,7 +51,7 @@ pub(super) async fn read(
                 // The connection would keep it for as long as a poll waits.
                 app.lingering().discard_in_background(&app.node, std::mem::take(body));
             }
-            return Ok((Bytes::new(), None));
+            return Ok((Bytes::new(), None, None));
         }
         BodyRule::Value => ("value", limits.value_size.as_len()),
         BodyRule::Batch => ("batch", limits.batch_size.as_len()),
@@ -66,7 +68,7 @@ pub(super) async fn read(
     // A body without a length may turn out to be small.
     let may_be_small = route.body != BodyRule::File && length.is_none_or(|it| it <= SMALL_BODY);
     if may_be_small && timeout(time, upload.read_up_to(SMALL_BODY)).await.map_err(too_slow)?? {
-        return Ok((upload.received.into_bytes(), None));
+        return Ok((upload.received.into_bytes(), None, None));
     }
     // Boxed: this would otherwise enlarge the future of every request.
     Box::pin(async move {
@@ -74,9 +76,10 @@ pub(super) async fn read(
         let cost = |length| cost(database, route, length);
         let has_begun = is_stream || !upload.received.is_empty();
         let room = reserve(database, caller, has_begun, cost(upload.expected())).await?;
+        let seat = Seat::take(database, caller.subject()).await;
         timeout(time, upload.read_rest(&room)).await.map_err(too_slow)??;
         room.fit(cost(upload.received.len()));
-        Ok((upload.received.into_bytes(), Some(room)))
+        Ok((upload.received.into_bytes(), Some(room), seat))
     })
     .await
 }

@@ -2,6 +2,7 @@
 
 mod batch;
 mod encoded;
+mod load;
 mod page;
 mod selection;
 pub(crate) mod sse;
@@ -74,9 +75,10 @@ const DESCRIPTION: &str = "With `since` or `until`, lists the changes in that ti
     and both have the time of the node as `now`. The event `rights` then reports that the caller may read other keys, and a page in commit \
     order has the member `whole`. At an edge, it has `stale` with the seconds for which its keys have been out of sync. \
     With `after=start` and `Prefer: reload=CURSOR`, `caught-up` has `behind: true` if the node lacks writes that the client \
-    had at that cursor, and `lacks` with the first and the last time of those. With `settle`, `settled` and pages have \
+    had at that cursor, and `lacks` with the first and the last time of those. If `Prefer: digest=HASH` also matches the \
+    versions that the caller may read, the event `unchanged` replaces them. With `settle`, `settled` and pages have \
     `behind` too, and `reset` has a `cause`: `purged`, `lost` or `other-store`. \
-    `Prefer: store=same` refuses the last of these with 409. `Preference-Applied` lists which of the three the node applies. With `Prefer: handling=strict`, a \
+    `Prefer: store=same` refuses the last of these with 409. `Preference-Applied` lists which of `settle`, `reload` and `store` the node applies. With `Prefer: handling=strict`, a \
     stream is refused if the caller's scopes reach none of its prefixes. With `settle` and `Prefer: instance`, a whole \
     `settled` has the ids of roll calls as `calls`, which the client answers with `POST /api/instances`. An `EventSource` does not reconnect after a \
     status 429 or 503. So it gets the status 200 with `retry:`, and the end of the stream.";

@@ -7,7 +7,7 @@ use super::*;
 use crate::store::{OwnedRow, Row, RowIterator};
 
 /// A store or a scan that counts the rows which are read.
-struct Counted<'a, T>(T, &'a Cell<usize>);
+pub(super) struct Counted<'a, T>(pub(super) T, pub(super) &'a Cell<usize>);
 
 impl Read for Counted<'_, &MemoryStore> {
     fn get(&self, column: Column, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {

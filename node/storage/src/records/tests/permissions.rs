@@ -1,5 +1,6 @@
 //! Permissions that were decoded or decided before are those that the store has now.
 
+use kvs_client::VersionDigest;
 use kvs_core::access::AccessSettings;
 use kvs_core::account::Rights;
 use kvs_core::audit::Subject;
@@ -18,7 +19,7 @@ const fn user(id: u8) -> UserId {
     UserId::from_bytes([id; 16])
 }
 
-fn any_write() -> impl Strategy<Value = Write> {
+pub(super) fn any_write() -> impl Strategy<Value = Write> {
     let meta =
         (prop::option::of(1..3_u8), prop::option::of(0..0x1000_u64)).prop_map(|(owner, mode)| {
             let mode = mode.map(|bits| Mode::from_bits(bits).unwrap());
@@ -39,6 +40,37 @@ fn any_write() -> impl Strategy<Value = Write> {
         let command = Command::Put { body, expiry, condition: Condition::Always, uuid, author };
         Write { record: RecordId { kind, key: key(at) }, command }
     })
+}
+
+pub(super) fn any_caller() -> impl Strategy<Value = Caller> {
+    let scopes = vec!["read", "read:a/b", "read:a/a", "admin:resources:read:a/c"];
+    prop::sample::subsequence(scopes, 1..4).prop_map(caller_with)
+}
+
+pub(super) fn caller_with(scopes: Vec<&str>) -> Caller {
+    let scopes = scopes.into_iter().map(|scope| scope.parse::<kvs_core::Scope>().unwrap());
+    let rights = Rights { user: user(1), groups: Vec::new(), scopes: scopes.collect() };
+    let reader = AuthenticatedUser::hypothetical("ann".parse().unwrap(), rights, UnixMillis(0));
+    let settings = AccessSettings { auth: true, anonymous_read: false, anonymous_write: false };
+    Caller::of_user(reader.into(), settings)
+}
+
+/// The digest of what single reads show.
+fn digest_of_reads(fixture: &Fixture, prefixes: &[Prefix]) -> String {
+    VersionDigest::of((0..KEYS.len()).filter(|at| prefixes.includes(&key(*at))).filter_map(|at| {
+        let version = fixture.view().current(&key(at)).unwrap().ok()?;
+        Some((KEYS[at], version.uuid.uuid(), version.timestamp.millis().0))
+    }))
+}
+
+fn is_match(fixture: &Fixture, prefixes: &[Prefix], digest: String) -> bool {
+    let present = Present::standalone(&fixture.store, UnixMillis(fixture.now));
+    let check = DigestCheck::new(prefixes, digest, ChangesCursor::beginning(&present));
+    let mut outcome = DigestOutcome::Unfinished(check.into());
+    while let DigestOutcome::Unfinished(check) = outcome {
+        outcome = fixture.view().check_digest(check, &present).unwrap();
+    }
+    matches!(outcome, DigestOutcome::Same(_))
 }
 
 /// Compares the decoded permissions of all keys with those of a node that starts now.
@@ -75,23 +107,35 @@ proptest! {
     #[test]
     fn a_list_shows_the_keys_that_single_reads_show(
         writes in prop::collection::vec(any_write(), 1..30),
-        scopes in prop::sample::subsequence(
-            vec!["read", "read:a/b", "read:a/a", "admin:resources:read:a/c"],
-            1..4,
-        ),
+        caller in any_caller(),
     ) {
         let mut fixture = Fixture::new();
         for Write { record, command } in writes {
             fixture.apply(record, command);
         }
-        let scopes = scopes.into_iter().map(|scope| scope.parse::<kvs_core::Scope>().unwrap());
-        let rights = Rights { user: user(1), groups: Vec::new(), scopes: scopes.collect() };
-        let reader = AuthenticatedUser::hypothetical("ann".parse().unwrap(), rights, UnixMillis(0));
-        let settings = AccessSettings { auth: true, anonymous_read: false, anonymous_write: false };
-        fixture.caller = Caller::of_user(reader.into(), settings);
+        fixture.caller = caller;
         let is_shown = |at: &usize| fixture.view().current(&key(*at)).unwrap().is_ok();
         let shown: Vec<_> = (0..KEYS.len()).filter(is_shown).map(|at| KEYS[at]).collect();
         prop_assert_eq!(fixture.tree(&Prefix::Root, 9, 9), shown);
+    }
+
+    #[test]
+    fn a_digest_matches_exactly_if_it_is_of_the_values_that_single_reads_show(
+        steps in prop::collection::vec((any_write(), any_caller()), 1..20),
+        prefixes in prop::collection::vec(prop::option::weighted(0.9, 0..KEYS.len()), 1..4),
+        scan_keys in 1..9_usize,
+    ) {
+        let prefixes: Vec<_> =
+            prefixes.into_iter().map(|at| at.map(key).map_or(Prefix::Root, Prefix::Under)).collect();
+        let mut fixture = Fixture { scan_keys, ..Fixture::new() };
+        for (Write { record, command }, caller) in steps {
+            let before = digest_of_reads(&fixture, &prefixes);
+            fixture.apply(record, command);
+            (fixture.caller, fixture.now) = (caller, fixture.now + 700);
+            let after = digest_of_reads(&fixture, &prefixes);
+            prop_assert_eq!(is_match(&fixture, &prefixes, before.clone()), before == after);
+            prop_assert!(is_match(&fixture, &prefixes, after));
+        }
     }
 }
 

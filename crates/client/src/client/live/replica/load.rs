@@ -105,6 +105,19 @@ impl Replica {
         }
     }
 
+    /// Whether a reload that begins now may be skipped if the node has exactly the published items.
+    pub(in crate::client::live) fn can_skip_listing(&self) -> bool {
+        self.basis == Basis::Node && self.load.is_none() && self.buffer.is_empty()
+    }
+
+    /// The node has confirmed the digest of the items instead of listing them.
+    pub(super) fn list_all_items(&mut self) {
+        if let Some(Load::Merging { listed, .. }) = &mut self.load {
+            listed.extend(self.items.keys().cloned());
+            self.streamed.clear();
+        }
+    }
+
     fn start_reload(&mut self) {
         match self.load {
             // The orders that a merge needs are gone once a replacement has begun.

@@ -246,6 +246,32 @@ fn a_reload_hides_the_keys_that_it_does_not_list_and_the_next_one_reveals_them()
 }
 
 #[test]
+fn a_skipped_listing_keeps_the_items_and_their_orders() {
+    let mut stream = Stream::loaded(&[("changed", 5), ("deleted", 5), ("kept", 5)]);
+    stream.open(Start::Reload);
+    assert_eq!(stream.mark(Mark::Unchanged), Effects::default());
+    stream.open(Start::Resumed);
+    stream.put(&[("changed", 6), ("kept", 4)]);
+    drop(stream.send(ChangeOp::Delete, "deleted", 6));
+    assert!(stream.mark(CAUGHT_UP).has_loaded);
+    assert_eq!(stream.versions(), [("changed", 6), ("kept", 5)]);
+}
+
+#[test]
+fn a_listing_is_needed_unless_all_changes_are_published_and_came_from_a_node() {
+    let mut stream = Stream::new();
+    stream.replica.restore(file(Vec::new(), 5), false, 0);
+    assert!(!stream.replica.can_skip_listing());
+    drop(stream.mark(CAUGHT_UP));
+    stream.put(&[("held back", 1)]);
+    assert!(!stream.replica.can_skip_listing());
+    drop(stream.mark(WHOLE));
+    assert!(stream.replica.can_skip_listing());
+    drop(stream.apply(Input::Reset { has_only_purged: true }));
+    assert!(!stream.replica.can_skip_listing());
+}
+
+#[test]
 fn a_reload_that_one_node_has_not_applied_replaces_the_content() {
     let mut stream = Stream::loaded(&[("a", 5), ("b", 5)]);
     stream.open(Start::Fresh);

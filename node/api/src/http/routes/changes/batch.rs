@@ -34,6 +34,8 @@ impl<P> Item<P> {
 }
 
 pub(crate) struct Batch {
+    /// The server-sent events that precede the items. Only a [load](super::load) has any.
+    pub(super) loaded: Vec<u8>,
     pub(crate) items: Vec<Item<ChangesCursor>>,
     /// Where later changes will be.
     pub(crate) next: ChangesCursor,
@@ -47,6 +49,11 @@ pub(crate) struct Batch {
 }
 
 impl Batch {
+    pub(super) fn empty(next: ChangesCursor, room: &Room) -> Self {
+        let (loaded, items, room) = (Vec::new(), Vec::new(), Some(room.clone()));
+        Self { loaded, items, next, more: true, is_whole: false, room }
+    }
+
     /// Reads the changes after a cursor; `None` if the reader has to start over.
     pub(super) fn read(
         view: &View<'_>,
@@ -56,13 +63,7 @@ impl Batch {
         bounds: Bounds,
         room: &Room,
     ) -> Result<Option<Self>, StoreError> {
-        let mut batch = Self {
-            items: Vec::new(),
-            next: from,
-            more: true,
-            is_whole: false,
-            room: Some(room.clone()),
-        };
+        let mut batch = Self::empty(from, room);
         let mut left = bounds;
         let mut step = if selection.values.is_some() { FIRST_STEP } else { bounds.items };
         while batch.more && left.items > 0 && left.bytes > 0 {

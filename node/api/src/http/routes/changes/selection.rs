@@ -12,13 +12,13 @@ use crate::operations::{Denial, scopes};
 pub(super) const MAX_PREFIXES: usize = 100;
 
 /// The keys of a request, and whether it wants their values.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Selection {
     pub(crate) prefixes: Vec<Prefix>,
     pub(crate) values: Option<ValueFormat>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum ValueFormat {
     /// JSON as it is, and other values in base64.
     Json,

@@ -12,13 +12,14 @@ mod signals;
 use std::io;
 
 use axum::body::Body;
-use futures_util::{TryStreamExt as _, stream};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use http::header::{ACCEPT, CACHE_CONTROL, CONTENT_TYPE as CONTENT_TYPE_HEADER, RETRY_AFTER};
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 use kvs_core::Prefix;
 use kvs_runtime::node::Node;
 use kvs_storage::records::{ChangesCursor, ResetCause};
 
+pub(crate) use self::chunk::loaded_events;
 use self::feed::Feed;
 pub(crate) use self::preferences::PREFERENCE_APPLIED;
 use self::preferences::{Preferences, Store};
@@ -58,7 +59,7 @@ pub(crate) fn open(
     if call.database().lifecycle().finishing_requests().is_cancelled() {
         return Err(Error::Stopping.into());
     }
-    let preferences = Preferences::of(&call.headers);
+    let mut preferences = Preferences::of(&call.headers);
     let (settle, store) =
         (preferences.settle, preferences.store.filter(|_| call.node.present().recognizes_stores()));
     if preferences.is_strict {
@@ -66,18 +67,24 @@ pub(crate) fn open(
     }
     let lacks_content = after.as_ref().is_some_and(After::lacks_content);
     let resumed = after.as_ref().and_then(After::cursor).cloned();
-    let is_instance = preferences.is_instance;
+    let (is_instance, digest) = (preferences.is_instance, preferences.digest.take());
     let Beginning { position, is_reload, reset } = Beginning::of(&call.node, after, preferences)?;
     if store == Some(Store::Same) && reset == Some(ResetCause::OtherStore) {
         return Err(Problem::CursorUnknown);
     }
-    let mut watcher = Watcher::new(call, selection, position)?;
-    resumed.filter(|_| reset.is_none()).inspect(|cursor| watcher.check_access_since(cursor));
+    let is_resumed = resumed.is_some() && reset.is_none();
+    let mut watcher = Watcher::new(call, selection, position)?.streaming(is_resumed);
+    resumed.filter(|_| is_resumed).inspect(|cursor| watcher.check_access_since(cursor));
     let prefixes = watcher.selection().prefixes.iter().map(Prefix::as_str);
     let listener = roll_call::listen(call, prefixes, is_instance);
     let contact = Contact::new(call.shared.watchers.outages());
-    let feed = Feed::new(watcher, listener, contact, lacks_content, settle);
-    let chunks = signals::with_heartbeats(feed.into_stream(reset), heartbeat);
+    let feed = Feed::new(watcher, listener, contact, lacks_content, settle)
+        .with_digest(digest.filter(|_| is_reload));
+    let (reading, node) = (feed.reading(), call.node.clone());
+    let chunks = feed.into_stream(reset).boxed();
+    let chunks = signals::with_heartbeats(chunks, heartbeat, reading, move |next| {
+        node.database().lifecycle().spawn(next)
+    });
     let parts = chunks
         .map_ok(|parts| stream::iter(parts.into_iter().map(Ok::<_, io::Error>)))
         .try_flatten();

@@ -10,12 +10,14 @@ use std::time::Duration;
 use kvs_core::{Prefix, Right, UnixMillis};
 use kvs_runtime::node::Node;
 use kvs_storage::caller::Caller;
-use kvs_storage::records::ChangesCursor;
+use kvs_storage::pool::Lease;
 use kvs_storage::records::roll_calls::MarkerPosition;
+use kvs_storage::records::{ChangesCursor, DigestCheck, DigestOutcome};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 use super::batch::MirrorCheck;
+use super::load::Load;
 use super::streams::StreamPermit;
 use super::watchers::{Delivery, Subscription};
 use super::{Batch, Bounds, Item, Selection};
@@ -32,6 +34,8 @@ pub(crate) struct Watcher {
     cursor: ChangesCursor,
     subscription: Subscription,
     source: Source,
+    /// Only for a stream. It counts while the cursor is loading.
+    load: Option<Load>,
     /// Whether the last batch was whole, if the watcher [waits for that](Self::settling).
     is_whole: Option<bool>,
     /// Whether this is an edge that may have had half of a batch at the last read.
@@ -90,6 +94,7 @@ impl Watcher {
             cursor,
             subscription: call.shared.watchers.subscribe(&call.node, Arc::new(selection)),
             source: Source::Log,
+            load: None,
             is_whole: None,
             had_half: false,
             accounts: call.database().authenticator().changes(),
@@ -100,6 +105,11 @@ impl Watcher {
     /// Shows all changes. Whoever reads them checks the rights of the caller.
     pub(crate) fn unrestricted(self) -> Self {
         Self { reader: Reader::new(Caller::local_admin(), self.selection()), ..self }
+    }
+
+    /// Lets batches have server-sent events while the cursor [is loading](super::load).
+    pub(super) fn streaming(self, is_resumed: bool) -> Self {
+        Self { load: Some(Load::begin(!is_resumed && self.cursor.is_loading())), ..self }
     }
 
     /// Makes [`Self::wait`] after a batch that is not [whole](Batch::is_whole) end as soon as the next one can be.
@@ -144,7 +154,31 @@ impl Watcher {
     /// Goes on with everything that exists.
     pub(crate) fn start_over(&mut self) {
         self.cursor = ChangesCursor::beginning(&self.node.present());
+        self.load = self.load.map(|_| Load::begin(true));
         self.source = Source::Log;
+    }
+
+    /// Moves from the beginning to the end of the listing if the values that the caller may read have this digest. Returns
+    /// whether they have.
+    pub(crate) async fn skip_listing(&mut self, digest: String) -> Result<bool, Problem> {
+        let mut turns = self.take_turns().await?;
+        let mut check =
+            Box::new(DigestCheck::new(&self.selection().prefixes, digest, self.cursor.clone()));
+        loop {
+            let (database, present) = (self.node.database(), self.node.present());
+            let step =
+                database.view(&self.reader.caller, move |view| view.check_digest(check, &present));
+            match step.await? {
+                DigestOutcome::Unfinished(rest) => check = rest,
+                DigestOutcome::Same(cursor) => {
+                    self.cursor = cursor;
+                    return Ok(true);
+                }
+                DigestOutcome::Different => return Ok(false),
+            }
+            drop(turns);
+            turns = self.take_turns().await?;
+        }
     }
 
     /// The next changes, which may be none. `None` if the client has to start over.
@@ -224,6 +258,7 @@ impl Watcher {
         }
         self.source = if changes.more { Source::Taken(delivery) } else { Source::Mailbox };
         Some(Batch {
+            loaded: Vec::new(),
             items,
             next: changes.next,
             more: changes.more,
@@ -238,8 +273,10 @@ impl Watcher {
 
     async fn read_log(&mut self, bounds: Bounds) -> Result<Option<Batch>, Problem> {
         let room = Room::new(self.node.database(), self.permit.user(), bounds.bytes).patient();
+        let room = room.since(self.running_load().map(|load| load.since));
         loop {
             if let Some(batch) = room.accept(self.read_into(room.clone(), bounds).await?) {
+                self.load.iter_mut().for_each(Load::count_read);
                 if batch.as_ref().is_some_and(|batch| !batch.more) {
                     self.source = Source::Mailbox;
                 }
@@ -250,16 +287,44 @@ impl Watcher {
     }
 
     async fn read_into(&mut self, room: Room, bounds: Bounds) -> Result<Option<Batch>, Problem> {
-        let _turn = self.node.database().pools().watcher_reads.take(self.permit.user(), 1).await;
-        // The wait may have been long.
-        self.reader.update_rights(&self.node)?;
+        let _turns = self.take_turns().await?;
         // The log has what is in the mailbox.
         drop(self.empty_mailbox());
         let (selection, from) = (self.subscription.selection().clone(), self.cursor.clone());
-        let present = self.node.present();
-        let reading = self.node.database().view(&self.reader.caller, move |view| {
-            Batch::read(view, &selection, from, &present, bounds, &room)
+        let (database, present) = (self.node.database(), self.node.present());
+        let step = self.running_load().and_then(|load| load.next_step(&database.pools().responses));
+        let watchers = self.subscription.watchers().clone();
+        let reading = database.view(&self.reader.caller, move |view| match step {
+            Some(step) => {
+                step.read((view, &watchers.loads), &selection, from, &present, bounds, &room)
+            }
+            None => Batch::read(view, &selection, from, &present, bounds, &room)
+                .map(|batch| (batch, false)),
         });
-        Ok(reading.await?)
+        let (batch, was_wasteful) = reading.await?;
+        if was_wasteful {
+            self.load.iter_mut().for_each(Load::stop_sharing);
+        }
+        Ok(batch)
+    }
+
+    fn running_load(&self) -> Option<Load> {
+        self.load.filter(|_| self.cursor.is_loading())
+    }
+
+    /// Waits until the watcher may read by itself, which can take long.
+    async fn take_turns(&mut self) -> Result<(Option<Lease>, Lease), Problem> {
+        let (pools, user) = (self.node.database().pools(), self.permit.user());
+        let of_load = match self.running_load() {
+            Some(load) => Some(pools.loads.take_since(user, 1, Some(load.since)).await),
+            None => None,
+        };
+        let turn = pools.watcher_reads.take(user, 1).await;
+        if self.load.as_mut().is_some_and(|load| std::mem::take(&mut load.is_new)) {
+            // The listing has what was committed meanwhile, so the load need not pass that in the log too.
+            self.cursor.pass(self.node.database().present_position());
+        }
+        self.reader.update_rights(&self.node)?;
+        Ok((of_load, turn))
     }
 }

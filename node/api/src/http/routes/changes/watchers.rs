@@ -20,6 +20,7 @@ use kvs_core::id::NodeTag;
 use kvs_core::{Key, Kind, Prefix, RecordId, Timestamp};
 use kvs_runtime::node::Node;
 use kvs_runtime::node::edge::stale::StalePrefixes;
+use kvs_storage::records::loads::SharedLoads;
 use kvs_storage::records::{ChangesCursor, KeyFilter, LocalPosition, Operation, SharedProgress};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -42,6 +43,8 @@ pub(crate) struct Watchers {
     outages: watch::Sender<Outages>,
     /// Tells the reader that [`State::unproven`] has grown.
     awaits_proof: Notify,
+    /// The reader drops those that are no longer used.
+    pub(super) loads: SharedLoads<Selection>,
 }
 
 /// Why the node may lack changes.
@@ -87,6 +90,7 @@ impl Default for Watchers {
             announced: watch::Sender::new(0),
             outages: watch::Sender::default(),
             awaits_proof: Notify::new(),
+            loads: SharedLoads::default(),
         }
     }
 }
@@ -238,7 +242,7 @@ pub(crate) struct Subscription {
 }
 
 impl Subscription {
-    pub(crate) fn watchers(&self) -> &Watchers {
+    pub(crate) const fn watchers(&self) -> &Arc<Watchers> {
         &self.watchers
     }
 

@@ -1,6 +1,7 @@
 //! The text of server-sent events.
 
 use bytes::Bytes;
+use kvs_storage::records::loads::Loaded;
 use kvs_storage::records::{ChangesCursor, Cursor as _};
 use kvs_storage::store::StoreError;
 
@@ -9,6 +10,38 @@ use crate::operations::room::{Room, attach};
 
 /// Larger values are not copied for each stream.
 const COPIED_BYTES: usize = 1 << 10;
+/// Room for the events that end a load, so that its text is not copied for them.
+const MARK_BYTES: usize = 1 << 10;
+
+/// The events of a page of a load, which have at most this size. They look like those of [`Chunk::change`].
+pub(crate) fn loaded_events(loaded: &Loaded, bytes: usize) -> Vec<u8> {
+    let mut text = Vec::with_capacity(bytes + MARK_BYTES);
+    let [before_cursor, _, after_cursor] = Encoded::end("").map(str::as_bytes);
+    loaded.write(|operation, cursor, data| {
+        let start: [&[u8]; 5] = [
+            b"event: ",
+            operation.name().as_bytes(),
+            b"
+id: ",
+            cursor,
+            b"
+data: ",
+        ];
+        let rest: [&[u8]; 5] = [
+            data,
+            before_cursor,
+            cursor,
+            after_cursor,
+            b"
+
+",
+        ];
+        for piece in start.into_iter().chain(rest) {
+            text.extend_from_slice(piece);
+        }
+    });
+    text
+}
 
 /// Complete events, which are sent together.
 #[derive(Debug, Default)]
@@ -22,6 +55,15 @@ pub(super) struct Chunk {
 impl Chunk {
     pub(super) const fn is_empty(&self) -> bool {
         self.parts.is_empty() && self.text.is_empty()
+    }
+
+    /// Adds the result of [`loaded_events`].
+    pub(super) fn events(&mut self, mut events: Vec<u8>) {
+        if self.text.is_empty() && !events.is_empty() {
+            self.text = events;
+        } else {
+            self.text.append(&mut events);
+        }
     }
 
     pub(super) fn text(&mut self, pieces: &[&str]) {

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use super::chunk::Chunk;
 use super::settling::{Settling, Step};
-use super::signals::Contact;
+use super::signals::{Contact, Reading};
 use crate::http::Problem;
 use crate::http::routes::changes::{Batch, Bounds, Watcher};
 use crate::operations::Error;
@@ -33,11 +33,14 @@ pub(super) struct Feed {
     watcher: Watcher,
     listener: Listener,
     contact: Contact,
+    reading: Reading,
     conflicts: SentConflicts,
     /// Only if the client has asked for the event `settled`.
     settling: Option<Settling>,
     /// While the event `caught-up` is still to come, the last position within the listing of the content.
     scan: Option<Box<ChangesCursor>>,
+    /// The digest of the client's versions, until it has been compared.
+    digest: Option<String>,
     /// Whether the last read found all there was.
     is_idle: bool,
     /// Whether the node lacked writes of the client at the last read.
@@ -62,13 +65,24 @@ impl Feed {
             watcher,
             listener,
             contact,
+            reading: Reading::default(),
             conflicts,
             settling,
             scan,
+            digest: None,
             is_idle: false,
             is_behind: false,
             next_id,
         }
+    }
+
+    /// Lets the event `unchanged` replace the listing if the values have this digest.
+    pub(super) fn with_digest(self, digest: Option<String>) -> Self {
+        Self { digest, ..self }
+    }
+
+    pub(super) fn reading(&self) -> Reading {
+        self.reading.clone()
     }
 
     /// The chunks of the stream. The first has its position or a `reset`, and no changes.
@@ -102,16 +116,26 @@ impl Feed {
     /// The next chunk; `None` if the node ends its streams.
     async fn next(&mut self) -> Result<Option<Chunk>, Problem> {
         let mut chunk = Chunk::default();
+        self.reading.set(true);
+        // Boxed: an idle stream would otherwise keep the memory for it.
+        if let Some(digest) = self.digest.take()
+            && Box::pin(self.watcher.skip_listing(digest)).await?
+        {
+            self.continue_scan(self.watcher.cursor().clone());
+            chunk.event("unchanged", self.watcher.cursor(), "{}");
+        }
         while chunk.is_empty() {
             if self.is_idle {
                 let due = self.settling.as_ref().and_then(Settling::due);
                 let deadline = due.map_or(self.next_id, |due| due.min(self.next_id));
+                self.reading.set(false);
                 tokio::select! {
                     biased;
                     () = self.watcher.wait(deadline) => {}
                     () = self.contact.changed() => {}
                     () = self.listener.called() => {}
                 }
+                self.reading.set(true);
             }
             if let Some(marker) = self.listener.awaited() {
                 self.watcher.wait_for_shared_reader(marker).await;
@@ -155,6 +179,11 @@ impl Feed {
 
     /// Adds the events of a batch.
     fn add(&mut self, batch: Batch, chunk: &mut Chunk) -> Result<(), Problem> {
+        // A load may have waited long for its turn.
+        if let Some(settling) = self.settling.as_mut().filter(|_| !batch.loaded.is_empty()) {
+            settling.restart(Instant::now());
+        }
+        chunk.events(batch.loaded);
         for mut item in batch.items {
             self.keep_scanning(&mut item.change.position);
             if self.conflicts.is_new(&item.change) {

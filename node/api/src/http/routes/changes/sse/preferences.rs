@@ -20,6 +20,8 @@ pub(super) struct Preferences {
     pub(super) settle: Option<Duration>,
     /// The cursor of a client that asks for the whole content again.
     pub(super) reload: Option<ChangesCursor>,
+    /// The digest of the versions that this client has.
+    pub(super) digest: Option<String>,
     /// Whether to refuse a stream that the caller's scopes would leave empty.
     pub(super) is_strict: bool,
     pub(super) store: Option<Store>,
@@ -50,6 +52,7 @@ impl Preferences {
         Self {
             settle: seconds.map(|seconds| Duration::from_secs(seconds.into())),
             reload: reload.and_then(|text| ChangesCursor::from_text(text).ok()),
+            digest: preference(headers, "digest").filter(|it| it.len() == 64).map(str::to_owned),
             is_instance: seconds.is_some() && preference(headers, "instance").is_some(),
             is_strict: strict::is_preferred(headers),
             store: [Store::Same, Store::Any]

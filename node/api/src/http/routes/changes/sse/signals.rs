@@ -1,15 +1,20 @@
 //! What a stream reports about its node, between the changes: that it still runs, and whether it may lack changes.
 
 use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::stream::{BoxStream, StreamFuture};
 use futures_util::{Stream, StreamExt as _, stream};
 use http::HeaderName;
 use kvs_client::HEARTBEAT_HEADER;
 use kvs_core::Prefix;
 use tokio::sync::watch;
+use tokio::task::JoinHandle;
 use tokio::time::timeout;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::chunk::Chunk;
 use crate::http::routes::changes::watchers::Outages;
@@ -17,7 +22,10 @@ use crate::http::{Call, Problem};
 
 pub(crate) const HEARTBEAT: HeaderName = HeaderName::from_static(HEARTBEAT_HEADER);
 
-/// Reads the seconds between heartbeats that the client asks for. Without that, the feed's own heartbeat has to do.
+/// For a client that asks for no heartbeats. It is more than the feed's own interval, so it matters only while a read waits.
+const LONGEST_SILENCE: u32 = 16;
+
+/// Reads the seconds between heartbeats that the client asks for.
 pub(crate) fn requested_heartbeat(call: &Call) -> Result<Option<u32>, Problem> {
     let Some(text) = call.header(HEARTBEAT_HEADER)? else { return Ok(None) };
     let reason = "must be a whole number of seconds from 1 to 9999".to_owned();
@@ -28,18 +36,70 @@ pub(super) fn parse_seconds(text: &str) -> Option<u32> {
     text.parse().ok().filter(|_| text.len() <= 4 && !text.starts_with(['0', '+']))
 }
 
-/// Inserts a comment whenever no chunk has come for so many seconds, also while a read takes long.
-pub(super) fn with_heartbeats(
-    chunks: impl Stream<Item = io::Result<Vec<Bytes>>> + Send + 'static,
-    seconds: Option<u32>,
-) -> impl Stream<Item = io::Result<Vec<Bytes>>> + Send + 'static {
-    stream::unfold(Box::pin(chunks), move |mut chunks| async move {
-        let chunk = match seconds {
-            Some(seconds) => timeout(Duration::from_secs(seconds.into()), chunks.next()).await,
-            None => Ok(chunks.next().await),
+type Chunks = BoxStream<'static, io::Result<Vec<Bytes>>>;
+/// The next chunk, and the rest.
+type Next = (Option<io::Result<Vec<Bytes>>>, Chunks);
+
+/// Whether a stream may hold or await what others need too: a turn, a thread, or memory.
+#[derive(Clone, Default)]
+pub(super) struct Reading(Arc<AtomicBool>);
+
+impl Reading {
+    pub(super) fn set(&self, is_reading: bool) {
+        self.0.store(is_reading, Ordering::Relaxed);
+    }
+
+    fn get(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
+/// Who works on the next chunk.
+enum Driver {
+    Connection(Chunks),
+    Task(AbortOnDropHandle<Next>),
+}
+
+impl Driver {
+    async fn next(&mut self) -> Option<io::Result<Vec<Bytes>>> {
+        let ended = match self {
+            Self::Connection(chunks) => return chunks.next().await,
+            Self::Task(task) => task.await,
         };
-        let chunk = chunk.unwrap_or_else(|_elapsed| Some(Ok(vec![Bytes::from_static(b":\n\n")])));
-        Some((chunk?, chunks))
+        let (chunk, rest): Next = match ended {
+            Ok(next) => next,
+            Err(error) => (Some(Err(io::Error::other(error))), stream::empty().boxed()),
+        };
+        *self = Self::Connection(rest);
+        chunk
+    }
+}
+
+/// Inserts a comment whenever no chunk has come for so many seconds, also while a read takes long.
+///
+/// A connection that cannot send the comment asks for nothing more. So a task finishes the read, which would otherwise keep
+/// its turn.
+pub(super) fn with_heartbeats(
+    chunks: Chunks,
+    seconds: Option<u32>,
+    reading: Reading,
+    spawn: impl Fn(StreamFuture<Chunks>) -> JoinHandle<Next> + Send + 'static,
+) -> impl Stream<Item = io::Result<Vec<Bytes>>> + Send + 'static {
+    let state = (Driver::Connection(chunks), reading, spawn);
+    stream::unfold(state, move |(mut driver, reading, spawn)| async move {
+        let silence = Duration::from_secs(seconds.unwrap_or(LONGEST_SILENCE).into());
+        let waited = timeout(silence, driver.next()).await;
+        if let Ok(chunk) = waited {
+            return Some((chunk?, (driver, reading, spawn)));
+        }
+        let driver = match driver {
+            Driver::Connection(chunks) if reading.get() => {
+                let next = futures_util::StreamExt::into_future(chunks);
+                Driver::Task(AbortOnDropHandle::new(spawn(next)))
+            }
+            unchanged => unchanged,
+        };
+        Some((Ok(vec![Bytes::from_static(b":\n\n")]), (driver, reading, spawn)))
     })
 }
 
@@ -124,9 +184,13 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_stream_without_chunks_has_heartbeats() {
-        let mut chunks = Box::pin(with_heartbeats(stream::pending(), Some(1)));
-        assert_eq!(chunks.next().await.unwrap().unwrap().concat(), b":\n\n");
+        for (asked, seconds) in [(Some(1), 1), (None, 16)] {
+            let (idle, spawn) = (stream::pending().boxed(), |_| panic!("it needs no task"));
+            let mut chunks = Box::pin(with_heartbeats(idle, asked, Reading::default(), spawn));
+            let chunk = timeout(Duration::from_secs(seconds + 1), chunks.next()).await.unwrap();
+            assert_eq!(chunk.unwrap().unwrap().concat(), b":\n\n");
+        }
     }
 }

@@ -11,7 +11,7 @@ use kvs_storage::caller::Caller;
 use kvs_storage::records::{LocalPosition, SharedProgress};
 use kvs_system::log_throttle::LogThrottle;
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::{Event, Watchers};
 use crate::http::routes::changes::Encoded;
@@ -27,6 +27,8 @@ const PAUSE_PER_WATCHER: Duration = Duration::from_micros(5);
 /// The longest time between two reads. No commit announces that the wall clock was set forward, that the node is cut off,
 /// or that the cursors of idle watchers can advance.
 const LONGEST_PAUSE: Duration = Duration::from_millis(500);
+/// The events of loads are kept for at least so long after their last use.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The result of one read.
 struct Round {
@@ -46,7 +48,7 @@ pub(super) async fn run(
     let database = node.database();
     let mut committed = database.writer().committed();
     let mut engine = node.cluster().map(|cluster| cluster.engine.snapshot());
-    let mut numbered = 0;
+    let (mut numbered, mut swept) = (0, Instant::now());
     while !database.lifecycle().finishing_requests().is_cancelled() {
         // First, so that a later commit ends the wait.
         committed.mark_unchanged();
@@ -56,7 +58,13 @@ pub(super) async fn run(
         let (expiry, is_complete) = (round.expiry, round.progress.is_complete);
         let from = std::mem::replace(&mut progress, round.progress.clone()).position;
         numbered += count as u64;
-        let Some(woken) = publish(&watchers, &node, round, from) else { return };
+        let Some(woken) = publish(&watchers, &node, round, from) else {
+            return watchers.loads.clear();
+        };
+        if swept.elapsed() >= SWEEP_INTERVAL {
+            watchers.loads.sweep();
+            swept = Instant::now();
+        }
         if !is_complete {
             continue;
         }

@@ -1,6 +1,8 @@
+use axum::body::BodyDataStream;
 use bytes::Bytes;
 use futures_util::{FutureExt as _, StreamExt as _};
 use http::HeaderMap;
+use kvs_core::audit::Subject;
 use kvs_core::conflict::Conflict;
 use kvs_core::{
     Body, Command, ContentType, Format, Meta, NodeId, Origin, Superseded, Timestamp, UnixMillis,
@@ -22,6 +24,7 @@ use crate::operations::{ClientAddress, Context};
 
 use super::*;
 
+const PATIENCE: std::time::Duration = std::time::Duration::from_secs(10);
 const BOUNDS: Bounds = Bounds { items: 100, bytes: 1 << 20 };
 
 /// A node without a server.
@@ -74,6 +77,19 @@ impl Fixture {
         watcher
     }
 
+    /// A stream of all keys of `a`, after its first `id`.
+    async fn load(&self) -> BodyDataStream {
+        self.load_with(None).await
+    }
+
+    async fn load_with(&self, heartbeat: Option<u32>) -> BodyDataStream {
+        let response =
+            sse::open(&self.call(), selection(&["a"]), Some("start"), heartbeat).unwrap();
+        let mut chunks = response.into_body().into_data_stream();
+        assert!(next(&mut chunks).await.starts_with(b"id: "));
+        chunks
+    }
+
     async fn put(&self, key: &str, bytes: usize) {
         let body = Body::Value(Value::plain(ContentType::bytes(), vec![0; bytes].into()));
         self.commit(value(key), Command::put(body, new_version_id())).await;
@@ -109,6 +125,20 @@ pub(crate) async fn write(node: &Node, record: RecordId) {
 
 async fn read(watcher: &mut Watcher) -> Batch {
     watcher.read(BOUNDS).await.unwrap().expect("no reset")
+}
+
+async fn next(chunks: &mut BodyDataStream) -> Bytes {
+    chunks.next().await.unwrap().unwrap()
+}
+
+async fn skip_to_heartbeat(chunks: &mut BodyDataStream) {
+    tokio::time::pause();
+    assert_eq!(next(chunks).await, ":\n\n");
+    tokio::time::resume();
+}
+
+fn count(chunk: &[u8], event: &str) -> usize {
+    str::from_utf8(chunk).unwrap().matches(&format!("event: {event}\n")).count()
 }
 
 fn keys(batch: &Batch) -> Vec<&str> {
@@ -181,6 +211,75 @@ async fn a_watcher_that_falls_behind_keeps_nothing_and_misses_nothing() {
     let (first, second) = (read(&mut slow).await, read(&mut fast).await);
     assert!(Arc::ptr_eq(&first.items[0].encoded, &second.items[0].encoded));
     drop((slow, fast));
+    fixture.stop().await;
+}
+
+#[tokio::test]
+async fn the_oldest_load_goes_first_and_other_watchers_do_not_wait_for_loads() {
+    let fixture = Fixture::start();
+    let turns = fixture.node().database().pools().loads.clone();
+    let mut taken: Vec<_> = std::iter::from_fn(|| turns.try_take(Subject::Socket, 1)).collect();
+    let (mut older, mut newer) = (fixture.load().await, fixture.load().await);
+    assert!(newer.next().now_or_never().is_none() && older.next().now_or_never().is_none());
+    drop(fixture.watch(&["a"]).await);
+    fixture.put("a/1", 1).await;
+    taken.pop();
+    for chunks in [&mut older, &mut newer] {
+        let chunk = next(chunks).await;
+        assert_eq!(["put", "caught-up"].map(|event| count(&chunk, event)), [1, 1]);
+    }
+    assert!(fixture.watchers().loads.bytes() > 0);
+    drop((older, newer));
+    fixture.stop().await;
+}
+
+#[tokio::test]
+async fn a_load_whose_connection_stalls_at_a_heartbeat_keeps_no_turn() {
+    let fixture = Fixture::start();
+    fixture.put("a/1", 1).await;
+    let turns = fixture.node().database().pools().loads.clone();
+    let taken: Vec<_> = std::iter::from_fn(|| turns.try_take(Subject::Socket, 1)).collect();
+    let mut chunks = fixture.load_with(Some(1)).await;
+    skip_to_heartbeat(&mut chunks).await;
+    drop(taken);
+    let all = turns.take_within(Subject::Socket, turns.capacity(), PATIENCE).await;
+    assert!(all.is_some(), "the stream has kept its turn");
+    let chunk = next(&mut chunks).await;
+    assert_eq!(["put", "caught-up"].map(|event| count(&chunk, event)), [1, 1]);
+
+    // An idle stream gets no task, so it is gone as soon as it is dropped.
+    skip_to_heartbeat(&mut chunks).await;
+    drop(chunks);
+    fixture.stop().await;
+}
+
+#[tokio::test]
+async fn without_memory_a_load_goes_on_in_small_pages() {
+    let fixture = Fixture::start();
+    for number in 0..20 {
+        fixture.put(&format!("a/{number}"), 4 << 10).await;
+    }
+    let memory = fixture.node().database().pools().responses.clone();
+    let _taken: Vec<_> = std::iter::from_fn(|| memory.try_take(Subject::Socket, 1 << 20)).collect();
+    let (mut chunks, mut text) = (fixture.load().await, Vec::new());
+    while count(&text, "caught-up") == 0 {
+        text.extend(tokio::time::timeout(PATIENCE, next(&mut chunks)).await.expect("it stalls"));
+    }
+    assert_eq!(count(&text, "put"), 20);
+    drop(chunks);
+    fixture.stop().await;
+}
+
+#[tokio::test]
+async fn a_later_page_of_a_load_holds_its_memory_however_small_it_is() {
+    let fixture = Fixture::start();
+    fixture.put("a/large", 300 << 10).await;
+    fixture.put("a/small", 1).await;
+    let mut chunks = fixture.load().await;
+    assert_eq!(count(&next(&mut chunks).await, "put"), 1);
+    let second = next(&mut chunks).await;
+    assert_eq!(fixture.node().database().pools().responses.used(), second.len());
+    drop(chunks);
     fixture.stop().await;
 }
 
