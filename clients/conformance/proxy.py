@@ -6,6 +6,7 @@ import json
 import re
 import socket
 import threading
+from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler
 
 from cluster import HOST, PORTS
@@ -117,19 +118,24 @@ class Exchange(BaseHTTPRequestHandler):
             if response.getheader("content-type") != "text/event-stream":
                 self.wfile.write(response.read())
                 return
-            event = b""
-            for line in response:
-                event += line
-                if line == b"\n":
-                    self.server.running.wait()
-                    self.wfile.write(self.server.rewrite(event))
-                    event = b""
+            for event in events_in(response):
+                self.server.running.wait()
+                self.wfile.write(self.server.rewrite(event))
 
     def begin(self, status, headers):
         self.send_response_only(status)
         for name, value in [*headers, *self.server.headers.items()]:
             self.send_header(*(("connection", "close") if name == "transfer-encoding" else (name, value)))
         self.end_headers()
+
+
+def events_in(response: http.client.HTTPResponse) -> Iterator[bytes]:
+    event = b""
+    for line in response:
+        event += line
+        if line == b"\n":
+            yield event
+            event = b""
 
 
 def respond(status, code=None, detail="injected", **headers):

@@ -1,11 +1,14 @@
 """A live copy loads its content again to notice changed permissions."""
 
 import json
+import re
+from collections.abc import Callable
 
 import pytest
 
 from cluster import Cluster, eventually
-from library import fails
+from library import Library, fails
+from proxy import Exchange, Proxy, events_in
 
 PRIVATE, PUBLIC = '{"mode": "cdwr--------"}', '{"mode": "cdwr---r---r"}'
 
@@ -110,6 +113,66 @@ def test_a_copy_follows_a_change_of_scopes_within_its_prefix_at_once(connect, cl
     cluster.put(f"{key}/b", 2)
     scopes_of(cluster, f"u{key}", [f"read:{key}"])
     eventually(client.values, {"a": 1, "b": 2})
+
+
+def events_of_reload(proxy: Proxy, cause: Callable[[], object]) -> list[str]:
+    """Returns the names of the events about keys, from the cause of a reload to its end."""
+    events, rewrite = [], proxy.rewrite
+
+    def record(event: bytes) -> bytes:
+        events.extend(re.findall(r"^event: (put|unchanged|caught-up)$", event.decode(), re.MULTILINE))
+        return rewrite(event)
+
+    proxy.rewrite = record
+    cause()
+    eventually(lambda: "caught-up" in events)
+    proxy.rewrite = rewrite
+    return events[: events.index("caught-up")]
+
+
+def test_a_reload_downloads_the_keys_only_if_the_copy_has_other_ones(
+    connect: Callable[..., Library], cluster: Cluster, proxy: Proxy, key: str, reader: str
+) -> None:
+    # The order of these names differs from that of their bytes.
+    values = {"a": 1, "a/b": 1, "a-b": 1, "B": 1, "é": 1, "lost": 1}
+    cluster.write("PUT", f"/kv/{key}/gained/_metadata", PRIVATE)
+    cluster.put_together(key, **values, gained=1, deleted=1)
+    cluster.put(key, {})
+    client = connect(proxy, token=reader)
+    client.live(key)
+    cluster.delete(f"{key}/deleted")
+    cluster.write("PUT", f"/kv/{key}/a", "2", "&ttl=1h")
+    eventually(client.values, values := values | {"a": 2})
+    for cause in [
+        lambda: scopes_of(cluster, f"u{key}", [f"read:{key}"]),
+        lambda: cluster.write("PUT", f"/kv/{key}/a/_metadata", PUBLIC),
+    ]:
+        assert events_of_reload(proxy, cause) == ["unchanged"]
+        assert client.values() == values
+    cluster.write("PUT", f"/kv/{key}/lost/_metadata", PRIVATE)
+    cluster.write("PUT", f"/kv/{key}/gained/_metadata", PUBLIC)
+    values["gained"] = values.pop("lost")
+    eventually(client.values, values)
+
+
+@pytest.mark.parametrize("fault", ["the connection breaks", "a proxy drops Preference-Applied"])
+def test_a_skipped_listing_loses_no_key(client: Library, cluster: Cluster, proxy: Proxy, key: str, fault: str) -> None:
+    def forward(exchange: Exchange) -> None:
+        with exchange.upstream() as response:
+            if fault != "the connection breaks":
+                del response.headers["preference-applied"]
+            exchange.begin(response.status, response.getheaders())
+            for event in events_in(response):
+                exchange.wfile.write(proxy.rewrite(event))
+                if fault == "the connection breaks" and b"event: unchanged" in event:
+                    return
+
+    cluster.put_together(key, a=1, b=1)
+    client.live(key)
+    proxy.faults = [forward]
+    assert events_of_reload(proxy, lambda: cluster.write("PUT", f"/kv/{key}/a/_metadata", PUBLIC)) == ["unchanged"]
+    cluster.put(f"{key}/c", 1)
+    assert (client.changed(), client.values()) == (["c"], {"a": 1, "b": 1, "c": 1})
 
 
 def test_a_prefix_beyond_the_scopes_is_reported(connect, proxy, reader):

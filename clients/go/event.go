@@ -16,7 +16,7 @@ func (s *stream) decode(e event) (Change, error) {
 		s.isSettled, s.orders = false, orders{}
 		s.load.noteReset(e.data)
 		return Change{Op: op}, nil
-	case opMetadata, opRights:
+	case opMetadata, opRights, opUnchanged:
 		return Change{Op: op}, nil
 	case OpCaughtUp, opSettled, "cut-off", "stale":
 		var data signal

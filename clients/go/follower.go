@@ -49,7 +49,9 @@ type follower struct {
 }
 
 func newFollower(r *replica, s *stream) *follower {
-	return &follower{replica: r, stream: s, unlisted: map[string]bool{}, logged: map[string]bool{}}
+	f := &follower{replica: r, stream: s, unlisted: map[string]bool{}, logged: map[string]bool{}}
+	s.digest = f.digest
+	return f
 }
 
 func (f *follower) run(ctx context.Context) {
@@ -135,6 +137,8 @@ func (f *follower) collect(change Change) {
 	switch change.Op {
 	case OpReset:
 		f.pending, f.listed, f.isReset, f.isCaughtUp = map[string]Entry{}, map[string]bool{}, true, false
+	case opUnchanged:
+		f.collectUnchanged()
 	case OpCaughtUp:
 		f.isCaughtUp = true
 	case opMetadata, opRights:

@@ -3,11 +3,13 @@ package kvs
 import (
 	"encoding/json"
 	"maps"
+	"math/rand/v2"
 	"time"
 )
 
 const (
 	// A change of permissions causes no events for the keys that it reveals or hides.
+	// Each pause is a random one of at least half this time, so that copies that started together do not reload together.
 	reloadInterval = 10 * time.Minute
 	// A node that lacks writes of the copy cannot tell whether their keys are hidden.
 	reloadIntervalIfBehind = time.Minute
@@ -60,6 +62,22 @@ func (f *follower) reload() {
 	// Without the orders of deleted keys, the copy cannot merge a listing into its entries.
 	if f.isResumed() {
 		f.isReset, f.resumedOrders, f.stream.orders = true, f.stream.orders, orders{}
+	}
+}
+
+// digest returns "" if the copy needs the listing even from a node that has the same entries.
+func (f *follower) digest() string {
+	if f.isReset || len(f.pending) > 0 {
+		return ""
+	}
+	return digestOf(f.replica.entries)
+}
+
+// collectUnchanged collects the listing that the node has skipped.
+func (f *follower) collectUnchanged() {
+	for _, entry := range f.replica.entries {
+		f.stream.orders.remember(entry.Key, "")
+		f.collect(Change{Op: OpPut, Entry: entry})
 	}
 }
 
@@ -146,7 +164,7 @@ func (f *follower) coversCache() bool {
 }
 
 func (f *follower) finishListing() {
-	interval := reloadInterval
+	interval := reloadInterval - rand.N(reloadInterval/2)
 	if lacks := f.stream.load.lacks; lacks != nil && !f.isReset {
 		f.removeUnlisted(lacks)
 		interval = reloadIntervalIfBehind

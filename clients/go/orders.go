@@ -17,12 +17,17 @@ func (o *orders) isNew(change Change, order string) bool {
 	if change.Op == OpExpire {
 		order += "+"
 	}
-	known := cmp.Or(o.recent[change.Key], o.earlier[change.Key])
+	return order > o.remember(change.Key, order)
+}
+
+// remember keeps the newer of an order and the known one as that of a recent change, and returns the known one.
+func (o *orders) remember(key, order string) string {
+	known := cmp.Or(o.recent[key], o.earlier[key])
 	if o.recent == nil || len(o.recent) >= rememberedKeys+o.extra {
 		o.recent, o.earlier = map[string]string{}, o.recent
 	}
-	o.recent[change.Key] = max(order, known)
-	return order > known
+	o.recent[key] = max(order, known)
+	return known
 }
 
 func (o *orders) forget(key string) {

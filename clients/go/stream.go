@@ -41,6 +41,7 @@ type stream struct {
 	// The preferences of a live copy. During a reload, reloadFrom is the cursor that it had before.
 	isForCopy, isStrict bool
 	reloadFrom          string
+	digest              func() string
 	// Whether the node marks the ends of its commits, and whether the last change on this connection preceded such a mark.
 	settles, isSettled bool
 	// Whether the node could not prove at the last caught-up that its batches are whole.
@@ -146,6 +147,9 @@ func (s *stream) preferences() (all []string) {
 	}
 	if s.cursor == FromStart && s.reloadFrom != "" {
 		all = append(all, "reload="+s.reloadFrom)
+		if digest := s.digest(); digest != "" {
+			all = append(all, "digest="+digest)
+		}
 	}
 	return all
 }

@@ -25,6 +25,8 @@ const (
 	opRights Op = "rights"
 	// The stream has repeated a change of the key, or has sent an older one.
 	opListed Op = "listed"
+	// The node has skipped the listing of a reload, since it has exactly the entries of the copy.
+	opUnchanged Op = "unchanged"
 	// The changes so far are whole commits, and the node has no further ones.
 	opSettled Op = "settled"
 	// The stream has not reached the end of the node's commits for a while.
@@ -33,7 +35,7 @@ const (
 
 // isInternal reports whether only live copies get such a change.
 func (op Op) isInternal() bool {
-	return op == "" || op == opMetadata || op == opRights || op == opListed || op == opSettled || op == opLagging
+	return op == "" || op == opMetadata || op == opRights || op == opListed || op == opUnchanged || op == opSettled || op == opLagging
 }
 
 // Positions for [Client.Watch], besides the cursor of a change.

@@ -3,6 +3,12 @@ import type { Message, Platform, Reply, Settings } from "./settings.js";
 
 export const { TextDecoder, TextEncoder } = globalThis;
 
+/** A page without TLS cannot compute it. */
+export async function sha256(text: string): Promise<string | undefined> {
+  const hash = await globalThis.crypto?.subtle?.digest("SHA-256", new TextEncoder().encode(text));
+  return hash && Array.from(new Uint8Array(hash), (byte) => byte.toString(16).padStart(2, "0")).join("");
+}
+
 export function platform({ servers, token, tokenFile, ca, cert }: Settings): Platform {
   if (tokenFile || ca || cert) throw new KvsError("tokenFile, ca and cert require Node.js");
   return {

@@ -1,9 +1,13 @@
 import type { Snapshot } from "./cache.js";
+import { digestOf } from "./digest.js";
 import { Load } from "./load.js";
 import type { Span, Update } from "./stream.js";
 import type { Entry } from "./values.js";
 
-/** A change of permissions causes no events for the keys that it reveals or hides. */
+/**
+ * A change of permissions causes no events for the keys that it reveals or hides. Each pause is a random one of at
+ * least half this time, so that copies that started together do not reload together.
+ */
 const RELOAD_INTERVAL = 600_000;
 /** The delay of the next reload, if the node has lacked writes that the copy has. */
 const RELOAD_RETRY = 60_000;
@@ -69,8 +73,9 @@ export class Content {
     readonly showsOwnValue: boolean,
   ) {}
 
+  /** A reload waits for the changes that are held back, since it could not have a digest. */
   get isReloadDue(): boolean {
-    return this.#isCaughtUp && !this.#loading && performance.now() > this.#reloadAt;
+    return this.#isCaughtUp && !this.#loading && !this.#pending.size && performance.now() > this.#reloadAt;
   }
 
   /** Whether a load or a reload is running, or is about to begin. */
@@ -114,6 +119,12 @@ export class Content {
       case "reload":
         this.#beginListing(this.mergesReloads ? undefined : this.#newLoad(true));
         break;
+      case "unchanged":
+        for (const [name, entry] of this.entries) {
+          this.#listed?.add(name);
+          this.#collect(name, entry);
+        }
+        break;
       case "metadata":
         if (this.#isCaughtUp) this.#reloadWithin(RELOAD_SOON);
         break;
@@ -133,6 +144,11 @@ export class Content {
         if (!this.#pending.size && !this.#isResuming) return this.#publish(update.position, cutOffAt);
     }
     return undefined;
+  }
+
+  /** There is none if the copy needs the listing even from a node that has the same entries. */
+  async digest(): Promise<string | undefined> {
+    return this.mergesReloads && !this.#pending.size ? digestOf(this.entries.values()) : undefined;
   }
 
   has(key: string): boolean {
@@ -221,7 +237,7 @@ export class Content {
     if (lacks && this.#loading) this.#loading.isContinuous = false;
     const hidden = this.#listed ? this.#hideAllBut(this.#listed, lacks) : [];
     [this.#listed, this.#isCaughtUp] = [undefined, true];
-    this.#reloadWithin(lacks ? RELOAD_RETRY : RELOAD_INTERVAL);
+    this.#reloadWithin(lacks ? RELOAD_RETRY : RELOAD_INTERVAL * (1 - Math.random() / 2));
     const publication = this.#publish(position, cutOffAt);
     return publication && { ...publication, hidden, endsLoad: true };
   }

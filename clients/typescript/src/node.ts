@@ -1,4 +1,4 @@
-import { randomUUID, X509Certificate } from "node:crypto";
+import { createHash, randomUUID, X509Certificate } from "node:crypto";
 import { existsSync } from "node:fs";
 import { mkdir, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
 import { hostname } from "node:os";
@@ -15,6 +15,10 @@ import { baseUrls, checkedToken, type Platform, type Settings } from "./settings
 
 // Jest's environment "jsdom" lacks the global classes.
 export { TextDecoder, TextEncoder } from "node:util";
+
+export async function sha256(text: string): Promise<string | undefined> {
+  return createHash("sha256").update(text).digest("hex");
+}
 
 export function platform(settings: Settings): Platform {
   const [secret, certFile] = [findSecret(), settings.cert || env.KVS_CERT || undefined];

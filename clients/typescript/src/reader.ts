@@ -23,6 +23,7 @@ async function read(transport: Transport, follower: Follower): Promise<never> {
     isStrict: () => view.isBinding || content.isLoaded,
     has: (key) => content.has(key),
     mergesReloads: () => content.mergesReloads,
+    digest: () => content.digest(),
   });
   if (content.position) stream.reload(content.position);
   const rollCalls = new RollCalls(transport, follower, stream);

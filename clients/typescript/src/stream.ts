@@ -18,6 +18,8 @@ export type Update =
   | (Change & Details)
   // All keys follow. After "restart" they replace the content, and "reload" means that the node knows the last cursor.
   | { op: "restart" | "reload" }
+  // This replaces the listing of a reload, if the node has exactly the entries of the copy.
+  | { op: "unchanged" }
   // A change that is not newer than an earlier one.
   | { op: "repeated"; key: string }
   // The changes so far belong together. Unless they are whole, the node has more. `now` is the node's time,
@@ -49,6 +51,7 @@ export interface Copy {
   has(key: string): boolean;
   /** If not, the copy needs each key of a reload, even one that it has had before. */
   mergesReloads(): boolean;
+  digest(): Promise<string | undefined>;
 }
 
 /** Follows the changes of a prefix from node to node. */
@@ -152,9 +155,11 @@ export class Stream {
     return { op: isReload ? "reload" : "restart" };
   }
 
-  #preferences(): string[] {
+  async #preferences(): Promise<string[]> {
     if (!this.#copy) return [];
     const reload = this.cursor === "start" && this.#reloadFrom ? [`reload=${this.#reloadFrom}`] : [];
+    const digest = reload.length ? await this.#copy.digest() : undefined;
+    if (digest) reload.push(`digest=${digest}`);
     return ["settle=10", "instance", ...reload, ...(this.#copy.isStrict() ? ["handling=strict"] : [])];
   }
 
@@ -167,7 +172,7 @@ export class Stream {
       "last-event-id": isStart ? undefined : this.cursor,
     };
     const session = this.#needsSession ? await this.transport.sessionFor(this.#node, signal) : [];
-    const request = { path: this.#path, query, headers, preferences: this.#preferences(), isStream: true };
+    const request = { path: this.#path, query, headers, preferences: await this.#preferences(), isStream: true };
     const response = await this.transport.open(this.#node, request, session, signal);
     if (!response.headers.get("content-type")?.startsWith("text/event-stream")) {
       throw this.transport.errorFor(response, await bodyOf(response));
@@ -223,6 +228,7 @@ export class Stream {
       }
       case "metadata":
       case "rights":
+      case "unchanged":
         return { op };
       case "stale":
         this.staleAt = Date.now() - parse<{ seconds: number }>(data).seconds * 1000;

@@ -1,7 +1,9 @@
 // The rules of a copy that depend on time, or on a rare order of events.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import * as browser from "../dist/browser.js";
 import { Content } from "../dist/content.js";
+import * as node from "../dist/node.js";
 
 const CAUGHT_UP = { op: "caught-up", cursor: "" };
 const put = (key, timestamp, expires) => ({ op: "put", key, uuid: `${timestamp}`, timestamp, expires });
@@ -47,6 +49,40 @@ test("new rights during a load lead to a reload after it", (t) => {
   assert.equal(content.isReloadDue, false);
   content.apply(CAUGHT_UP);
   assert.equal(content.isReloadDue, true);
+});
+
+function loaded(...entries) {
+  const content = new Content("shop", true);
+  for (const update of [{ op: "restart" }, ...entries, CAUGHT_UP]) content.apply(update);
+  return content;
+}
+
+test("the digest is the same in all libraries, and in a browser", async () => {
+  const entries = ["shop/é", "shop/a-b", "shop/a/b", "shop/a", "shop", "shop/B"].map((key, i) => ({
+    ...put(key, 1767225600000 + i),
+    uuid: `00000000-0000-4000-8000-00000000000${i + 1}`,
+  }));
+  assert.equal(await loaded().digest(), "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855");
+  assert.equal(await loaded(...entries).digest(), "1aafb0e7248069afec8f775d09c8ae8b42a728cee2d94d50e5a1149fb99de2f9");
+  assert.equal(await browser.sha256("shop/é"), await node.sha256("shop/é"));
+});
+
+test("a reload waits for the changes that are held back, so that it has a digest", async (t) => {
+  const [pass, content] = [clock(t), loaded(put("shop/a", 1))];
+  pass(600_001);
+  content.apply(put("shop/a", 2));
+  assert.deepEqual([content.isReloadDue, await content.digest()], [false, undefined]);
+  content.apply({ op: "settled", isWhole: true });
+  assert.deepEqual([content.isReloadDue, typeof (await content.digest())], [true, "string"]);
+});
+
+test("copies that load together reload apart", (t) => {
+  const [pass, copies] = [clock(t), Array.from({ length: 100 }, () => loaded(put("shop/a", 1)))];
+  const due = [300_000, 150_000, 150_001].map((milliseconds) => {
+    pass(milliseconds);
+    return copies.filter((content) => content.isReloadDue).length;
+  });
+  assert.ok(due[0] === 0 && due[1] > 10 && due[1] < 90 && due[2] === 100, `${due}`);
 });
 
 /** The content of a cache with a position, after some updates from a node that is cut off. */

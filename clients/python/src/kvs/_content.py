@@ -1,5 +1,6 @@
 """The content of a copy. Changes are collected, and then published in one step."""
 
+import hashlib
 import math
 import time
 from collections.abc import Container, Iterable, Mapping
@@ -129,6 +130,12 @@ class Content:
                 self._apply({name: None for name, expires in expiries.items() if expires <= now})
                 # Many keys that expire in turn must not cause a search for each.
                 self._next_expiry = max(min(expiries.values(), default=math.inf), now + 1000)
+
+    def digest(self) -> str:
+        """Identifies the versions of the entries, so that a node that has the same ones need not list them."""
+        entries = sorted(self.entries.values(), key=lambda entry: entry.key.split("/"))
+        lines = (f"{entry.uuid} {entry.timestamp} {entry.key}\n" for entry in entries)
+        return hashlib.sha256("".join(lines).encode()).hexdigest()
 
     def has_loaded_older_value(self) -> bool:
         return any(

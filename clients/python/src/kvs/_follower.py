@@ -4,6 +4,7 @@ import logging
 import math
 from collections.abc import Callable
 from functools import partial
+from random import SystemRandom
 from time import monotonic
 
 from ._content import Span
@@ -20,7 +21,8 @@ from ._transport import FIRST_PATIENCE, Transport
 from ._values import Change
 
 # A change of permissions causes no events for the keys that it reveals or hides.
-_RELOAD_INTERVAL = 600
+# Each pause is a random one between these seconds, so that copies that started together do not reload together.
+_RELOAD_INTERVAL = 300, 600
 # The seconds until the next reload if the node has lacked some of the copy's writes.
 _BEHIND_INTERVAL = 60
 # So long after a node has regained contact, its first content still has to cover the cache file.
@@ -203,7 +205,9 @@ class Follower:
         strict = ["handling=strict"] if self.copy.is_strict or self._content.is_loaded else []
         cursor = self._content.cursor if self._position.is_from_file else self._reload_cursor
         reload = [f"reload={cursor}"] if cursor and self._stream.cursor == "start" else []
-        return ["settle=10", *strict, *reload, "instance"]
+        may_skip = reload and not self._position.is_from_file and not self._content.pending
+        digest = [f"digest={self._content.digest()}"] if may_skip else []
+        return ["settle=10", *strict, *reload, *digest, "instance"]
 
     def _connected(self) -> None:
         self._has_settled = False
@@ -238,6 +242,9 @@ class Follower:
                     self._listed.add(self._content.name(key))
                 if isinstance(update, Change):
                     self._content.collect(key, update.entry)
+            case "unchanged":
+                for entry in self._content.entries.values():
+                    self._apply(Change("put", self._stream.cursor, entry.key, entry))
             case CaughtUp(lacks=lacks) if lacks and (orders := self._position.note_lag()):
                 self._resume_from_file(orders, lacks)
             case CaughtUp(lacks=lacks, is_whole=is_whole):
@@ -275,7 +282,8 @@ class Follower:
                 self._stream.orders.forget(key)
         is_first, self._listed, self._is_caught_up = not self._content.is_loaded, None, True
         self._settle(is_whole=is_whole)
-        self._reload_within(_BEHIND_INTERVAL if lacks else _RELOAD_INTERVAL)
+        # The shared generator belongs to the application, which may have seeded it.
+        self._reload_within(_BEHIND_INTERVAL if lacks else SystemRandom().uniform(*_RELOAD_INTERVAL))
         # Only a strict request tells an empty prefix from a forbidden one.
         if is_first and not self.copy.is_strict and not self._content.entries:
             self._reload_within(1)

@@ -60,7 +60,8 @@ class Settled:
     """The ids of the open roll calls."""
 
 
-Update = Change | Repeated | Reset | CaughtUp | Settled | Literal["metadata", "rights", "heartbeat", "other"]
+Signal = Literal["metadata", "rights", "unchanged", "heartbeat", "other"]
+Update = Change | Repeated | Reset | CaughtUp | Settled | Signal
 
 
 class Stream:
@@ -195,7 +196,7 @@ class Stream:
             case "settled":
                 fields = _json.loads(event.data)
                 return Settled(bool(fields["whole"]), _time_in(fields), list(fields.get("calls") or ()))
-            case "metadata" | "rights" as name:
+            case "metadata" | "rights" | "unchanged" as name:
                 return name
             case "cut-off":
                 self.cut_off_at = monotonic() - _json.loads(event.data)["seconds"]
