@@ -13,10 +13,11 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test, test-cluster, lint, test-docs, test-interfaces, test-linking, test-fuzz, test-bench, charts, deny, e2e-gate]
+        target: [test, test-cluster, lint, test-docs, test-interfaces, test-linking, test-fuzz, charts, deny, e2e-gate]
         include:
           - { target: test-system, root: true }
           - { target: test-older, root: true }
+          - { target: test-bench, root: true }
           - { target: test-clients, root: true }
           - { target: test-console, root: true }
           - { target: test-packages, root: true }

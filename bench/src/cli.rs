@@ -46,15 +46,13 @@ pub struct Options {
     /// Minutes that the scenario `overwrites` runs
     #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=1_200))]
     pub minutes: u64,
-    /// Seconds that the scenario `edges` counts the bytes of an idle edge; a result requires more than 300.
-    /// `roll-call` uses at most 16
-    // The default covers six polls and one report.
-    #[arg(long, default_value_t = 331, value_parser = clap::value_parser!(u64).range(1..=36_000))]
-    pub idle_seconds: u64,
+    /// Seconds for which idle servers, edges and streams are observed [default: depends on the scenario]
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..=36_000))]
+    pub idle_seconds: Option<u64>,
     /// Number of keys [default: depends on the scenario]
     #[arg(long, value_parser = clap::value_parser!(u64).range(1_000..=MOST_KEYS))]
     pub keys: Option<u64>,
-    /// Highest number of streams, blocking queries, instances or simulated edges [default: depends on the scenario]
+    /// Highest number of streams, blocking queries, subscribers, instances or simulated edges [default: depends on the scenario]
     #[arg(long, value_parser = clap::value_parser!(u32).range(100..=1_000_000))]
     pub watchers: Option<u32>,
     /// Number of clients that read 15 MB in the scenario `teams-memory`; `teams` uses at most 100

@@ -73,6 +73,11 @@ pub fn resident_bytes(process: u32) -> Result<f64> {
     bytes_in(&status(process)?, "VmRSS")
 }
 
+/// The part of [`resident_bytes`] that is not mapped from files, such as the program.
+pub fn anonymous_bytes(process: u32) -> Result<f64> {
+    bytes_in(&status(process)?, "RssAnon")
+}
+
 /// The highest resident memory that a process has had, in bytes.
 pub fn peak_resident_bytes(process: u32) -> Result<f64> {
     bytes_in(&status(process)?, "VmHWM")

@@ -1,9 +1,10 @@
 //! The benchmark of KVS.
 //!
 //! In reading order: a [`target`] sends requests over one connection, and [`load`] drives many of
-//! them. [`watchers`] wait for changes, and [`instances`] answer roll calls. [`server`] starts the
-//! servers to measure, and [`cluster`] observes a cluster of nodes. [`edges`] mirror a hub. A
-//! [`scenario`] measures them and returns its [`results`], which the [`report`] presents.
+//! them. [`watchers`] wait for changes, a [`subscriber`] loads all keys first, and [`instances`]
+//! answer roll calls. [`server`] starts the servers to measure, and [`cluster`] observes a cluster
+//! of nodes. [`edges`] mirror a hub. A [`scenario`] measures them and returns its [`results`], which
+//! the [`report`] presents.
 
 mod bare;
 mod cli;
@@ -20,6 +21,7 @@ mod results;
 mod scenario;
 mod server;
 mod stats;
+mod subscriber;
 mod target;
 mod tls;
 mod watchers;
@@ -72,7 +74,7 @@ async fn execute(Cli { command, scenarios, page, options }: Cli) -> Result<()> {
             let options = Options {
                 rounds: 1,
                 seconds: 1,
-                idle_seconds: 1,
+                idle_seconds: Some(1),
                 readers: 4,
                 keys,
                 watchers,
@@ -101,10 +103,11 @@ async fn measure(scenarios: &[Scenario], options: &Options) -> Result<Run> {
         steal: None,
         sections: Vec::new(),
     };
+    let mut idle = Box::pin(scenario::start_idle_servers(scenarios, options)).await?;
     let before = ProcessorTime::now();
     for &scenario in scenarios {
         note(&format!("{scenario}:"));
-        let section = Box::pin(scenario.run(options)).await;
+        let section = Box::pin(scenario.run(options, &mut idle)).await;
         let section = section.with_context(|| format!("the scenario {scenario} failed"))?;
         print_result(&report::section(&section));
         run.sections.push(section);

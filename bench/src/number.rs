@@ -1,5 +1,7 @@
 //! Numbers as text.
 
+use std::time::Duration;
+
 use kvs_load::number::float;
 
 /// The same as [`grouped`], for a whole number.
@@ -34,6 +36,11 @@ pub fn latency(microseconds: f64) -> String {
     } else {
         format!("{:.2} s", microseconds / 1_000_000.0)
     }
+}
+
+/// A time that was chosen and not measured: `30 s`.
+pub fn seconds(time: Duration) -> String {
+    format!("{} s", time.as_secs_f64())
 }
 
 /// Formats bytes in MiB or GiB.

@@ -165,7 +165,8 @@ fn method(run: &Run) -> String {
          memory best. For a cluster, processor time and memory are sums over its servers.\n\
          - Unless a rate is given, each connection sends its next request as soon as it has the \
          response to the previous one.\n\
-         - The run fails if a single request fails, for example because of a rate limit.\n\n\
+         - Unless a table counts failures, the run fails if a single request fails, for example \
+         because of a rate limit.\n\n\
          {}{}\
          [bench/README.md](../../bench/README.md) explains how to repeat this run, and lists further \
          scenarios. [Sizing](sizing.md) has figures for memory and disk space.\n",

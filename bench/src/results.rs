@@ -9,6 +9,7 @@ use crate::{
     machine::Machine,
     number::{bytes, grouped, latency},
     server::Product,
+    stats::ratios,
 };
 
 /// Stands for the figure of a measurement without rounds.
@@ -79,6 +80,8 @@ pub enum Unit {
     Microseconds,
     Seconds,
     Bytes,
+    /// Bytes, shown in millions, for figures that are scaled up from a short time.
+    Megabytes,
     PerSecond,
     Times,
     Percent,
@@ -110,6 +113,21 @@ impl Section {
         }
     }
 
+    /// Adds the ratios of a reading to that of `reference`, round by round, for all other products.
+    pub fn add_relative(&mut self, name: &str, reference: Product) {
+        let named = self.readings.iter().filter(|reading| reading.name == name);
+        let (theirs, ours): (Vec<_>, Vec<_>) = named.partition(|one| one.product == reference);
+        let Some(theirs) = theirs.first() else { return };
+        let name = format!("{name}, relative to {}", reference.name());
+        let ratios = ours.into_iter().filter_map(|ours| {
+            let rounds: Vec<f64> = ratios(&ours.rounds, &theirs.rounds).collect();
+            let (name, product) = (name.clone(), ours.product);
+            (!rounds.is_empty()).then_some(Reading { name, product, unit: Unit::Times, rounds })
+        });
+        let ratios: Vec<_> = ratios.collect();
+        self.readings.extend(ratios);
+    }
+
     /// Adds the median and the 99th percentile of one round.
     pub fn add_latency(&mut self, product: Product, name: &str, of: kvs_load::latency::Latency) {
         self.add(product, format!("{name}, p50"), Unit::Microseconds, of.p50);
@@ -136,6 +154,7 @@ impl Unit {
             Self::Seconds => format!("{figure:.2} s"),
             Self::Bytes if figure >= 10_000_000.0 => bytes(figure),
             Self::Bytes => format!("{} B", grouped(figure)),
+            Self::Megabytes => format!("{:.1} MB", figure / 1e6),
             Self::PerSecond => format!("{}/s", grouped(figure)),
             Self::Times => format!("{figure:.2} ×"),
             Self::Percent => format!("{figure:.0}%"),
@@ -153,5 +172,24 @@ mod tests {
         assert_eq!(Unit::Bytes.format(1_234.0), "1,234 B");
         assert_eq!(Unit::Bytes.format(9_999_999.0), "9,999,999 B");
         assert_eq!(Unit::Bytes.format(20_971_520.0), "20 MiB");
+    }
+
+    #[test]
+    fn a_megabyte_is_a_million_bytes() {
+        assert_eq!(Unit::Megabytes.format(20_971_520.0), "21.0 MB");
+    }
+
+    #[test]
+    fn a_reading_is_related_round_by_round_if_there_is_a_reference() {
+        let mut section = Section::new("Loads", String::new());
+        for (ours, theirs) in [(1.0, 2.0), (9.0, 3.0)] {
+            section.add(Product::Kvs, "Time", Unit::Seconds, ours);
+            section.add(Product::Etcd, "Time", Unit::Seconds, theirs);
+        }
+        section.add_relative("Time", Product::Consul);
+        section.add_relative("Time", Product::Etcd);
+        let [_, _, added] = &section.readings[..] else { panic!("{section:?}") };
+        assert_eq!((added.name.as_str(), added.product), ("Time, relative to etcd", Product::Kvs));
+        assert_eq!(added.rounds, [0.5, 3.0]);
     }
 }

@@ -2,12 +2,13 @@
 
 use std::{fmt, time::Duration};
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use clap::ValueEnum;
 use kvs_load::{
     schedule::{Pace, Window},
     workload::Workload,
 };
+use tokio::task::JoinSet;
 
 use crate::{
     cli::Options,
@@ -25,10 +26,13 @@ mod edges;
 mod empty;
 mod fan_out;
 mod growth;
+mod idle;
+mod idle_binding;
 mod idle_streams;
 mod large_store;
 mod lists;
 mod majority;
+mod memory_limit;
 mod overwrites;
 mod repair;
 mod roll_call;
@@ -37,6 +41,7 @@ mod rounds;
 mod schema;
 mod sessions;
 mod sites;
+mod subscribers;
 mod teams;
 mod throughput;
 mod visible;
@@ -60,8 +65,16 @@ pub enum Scenario {
     List,
     /// Reads, lists and durable puts with 1,000,000 keys, beside etcd and Consul
     LargeStore,
+    /// Reads with and without a memory limit of 256 MiB
+    MemoryLimit,
     /// Memory of an empty, idle server, beside other stores
     Empty,
+    /// Disk writes and memory of idle servers, beside etcd; waits for 11 minutes while other scenarios run
+    Idle,
+    /// Bytes a day of a binding whose keys do not change
+    IdleBinding,
+    /// Time and processor time until 1,000 and 10,000 subscribers have loaded 1,000 keys, beside etcd
+    Subscribers,
     /// Durable puts beside streams of another prefix, and the memory of a stream
     IdleStreams,
     /// Time until one change has reached all watchers, beside Consul
@@ -123,16 +136,21 @@ pub enum Scenario {
 }
 
 impl Scenario {
-    /// Together, these must take about 30 minutes on two cores.
-    pub const OF_THE_PAGE: [Self; 14] = [
+    /// Together, these must take about 35 minutes on two cores.
+    pub const OF_THE_PAGE: [Self; 19] = [
         Self::Put,
         Self::Get,
         Self::Batch,
         Self::List,
         Self::LargeStore,
+        Self::MemoryLimit,
         Self::Empty,
+        Self::Idle,
+        Self::IdleBinding,
+        Self::Subscribers,
         Self::IdleStreams,
         Self::FanOut,
+        Self::Teams,
         Self::ClusterMajority,
         Self::ClusterThroughput,
         Self::ClusterVisible,
@@ -141,13 +159,17 @@ impl Scenario {
         Self::SitesBulk,
     ];
 
-    pub const OF_THE_SMOKE_TEST: [Self; 16] = [
+    pub const OF_THE_SMOKE_TEST: [Self; 20] = [
         Self::Guarded,
         Self::Tls,
         Self::Bare,
         Self::List,
         Self::LargeStore,
+        Self::MemoryLimit,
         Self::Empty,
+        Self::Idle,
+        Self::IdleBinding,
+        Self::Subscribers,
         Self::IdleStreams,
         Self::FanOut,
         Self::ClusterMajority,
@@ -160,7 +182,7 @@ impl Scenario {
         Self::TeamsDu,
     ];
 
-    pub async fn run(self, options: &Options) -> Result<Section> {
+    pub async fn run(self, options: &Options, idle: &mut IdleServers) -> Result<Section> {
         let products = &self.products(options);
         match self {
             Self::Put => comparison::put(options, products).await,
@@ -168,7 +190,11 @@ impl Scenario {
             Self::Batch => comparison::batch(options, products).await,
             Self::List => lists::measure(options, products).await,
             Self::LargeStore => large_store::measure(options, products).await,
+            Self::MemoryLimit => memory_limit::measure(options, products).await,
             Self::Empty => empty::measure(options, products).await,
+            Self::Idle => idle.join_next().await.context("no idle servers were started")??,
+            Self::IdleBinding => idle_binding::measure(options, products).await,
+            Self::Subscribers => subscribers::measure(options, products).await,
             Self::IdleStreams => idle_streams::measure(options, products).await,
             Self::FanOut => fan_out::measure(options, products).await,
             Self::ClusterMajority => majority::measure(options, products).await,
@@ -196,7 +222,7 @@ impl Scenario {
             Self::Bulk => bulk::measure(options, products).await,
             Self::Rollback => rollback::measure(options).await,
             Self::Schema => schema::measure(options).await,
-            Self::Teams => Box::pin(teams::quiet::measure(options)).await,
+            Self::Teams => Box::pin(teams::quiet::measure(options, products)).await,
             Self::TeamsMemory => teams::memory::measure(options).await,
             Self::TeamsQuotas => teams::quotas::measure(options).await,
             Self::TeamsDu => teams::du::measure(options).await,
@@ -219,6 +245,7 @@ impl Scenario {
             Self::PutTmpfs | Self::Keys => &[Etcd, Redis, Nats],
             Self::Connections => &[Etcd, EtcdGateway, Redis, Nats],
             Self::Batch => &[Etcd, Redis],
+            Self::Idle | Self::Subscribers => &[Etcd],
             Self::FanOut => &[Consul],
             Self::List | Self::LargeStore | Self::ClusterMajority => &[Etcd, Consul],
             _ => &[],
@@ -243,6 +270,20 @@ pub fn servers(scenarios: &[Scenario], options: &Options) -> Result<Vec<(Product
         }
     }
     Ok(servers)
+}
+
+/// The tasks that observe the servers of [`Scenario::Idle`].
+pub type IdleServers = JoinSet<Result<Section>>;
+
+/// Call this before the first scenario, so that the others run during the long wait.
+pub async fn start_idle_servers(scenarios: &[Scenario], options: &Options) -> Result<IdleServers> {
+    let mut tasks = JoinSet::new();
+    for scenario in scenarios.iter().filter(|scenario| **scenario == Scenario::Idle) {
+        let stores = idle::start(options, &scenario.products(options)).await;
+        let stores = stores.with_context(|| format!("the scenario {scenario} failed"))?;
+        tasks.spawn(idle::measure(options.clone(), stores));
+    }
+    Ok(tasks)
 }
 
 impl Options {

@@ -24,11 +24,13 @@ use crate::{
     target::{Endpoint, HttpConnection},
 };
 
+mod limit;
 mod memory;
 mod node;
 mod product;
 mod raft;
 
+pub use limit::MemoryLimit;
 use node::Tokens;
 use product::Ports;
 pub use product::Product;
@@ -90,6 +92,12 @@ impl Server {
     /// Id of its process.
     pub fn process(&self) -> u32 {
         self.child.id()
+    }
+
+    pub fn ensure_running(&mut self) -> Result<()> {
+        let runs = self.child.try_wait()?.is_none();
+        ensure!(runs, "{} exited: {}", self.product.name(), self.last_log_line());
+        Ok(())
     }
 
     /// Waits until it uses less than a quarter of a core, and so has worked off what it received.

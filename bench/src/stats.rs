@@ -1,5 +1,12 @@
 //! Statistics over several rounds.
 
+use std::time::Duration;
+
+/// Scales an amount that was counted during `interval` to a day.
+pub fn per_day(amount: f64, interval: Duration) -> f64 {
+    amount * Duration::from_hours(24).div_duration_f64(interval)
+}
+
 /// Median and range of several rounds.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Spread {
@@ -25,9 +32,13 @@ impl Spread {
     /// Rounds are interleaved, so a temporary slowdown of the machine affects both values of a pair. The
     /// ratios of pairs are therefore more accurate than the ratio of two medians.
     pub fn of_ratios(ours: &[f64], theirs: &[f64]) -> Option<Self> {
-        let pairs = ours.iter().zip(theirs).filter(|(_, their)| **their > 0.0);
-        Self::of(pairs.map(|(our, their)| our / their))
+        Self::of(ratios(ours, theirs))
     }
+}
+
+/// `ours ÷ theirs` for each round in which that is defined.
+pub fn ratios(ours: &[f64], theirs: &[f64]) -> impl Iterator<Item = f64> {
+    ours.iter().zip(theirs).filter(|(_, their)| **their > 0.0).map(|(our, their)| our / their)
 }
 
 #[cfg(test)]
@@ -43,6 +54,11 @@ mod tests {
     #[test]
     fn the_median_of_an_even_number_is_the_mean_of_its_middle() {
         assert_eq!(Spread::of([4.0, 1.0, 2.0, 9.0]).map(|spread| spread.median), Some(3.0));
+    }
+
+    #[test]
+    fn a_day_has_144_times_ten_minutes() {
+        assert!((per_day(2.0, Duration::from_mins(10)) - 288.0).abs() < 1e-9);
     }
 
     #[test]

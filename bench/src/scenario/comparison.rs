@@ -55,7 +55,8 @@ pub(super) async fn batch(options: &Options, products: &[Product]) -> Result<Sec
     let method = format!(
         "Each request writes {BATCH} of {} keys, with `_batch` in KVS, a transaction in etcd, and \
          `MSET` in Redis. The key-value API of NATS has no such request, and a transaction of this \
-         version of Consul is limited to 64 keys.",
+         version of Consul is limited to 64 keys. Even a write of only the value, without its \
+         history, audit entry and indexes, takes longer in KVS than a write in etcd.",
         count(keys)
     );
     let mut bench = Bench::start(options, products, Section::new("Batches", method)).await?;

@@ -29,11 +29,14 @@ const CATALOG_KEYS: u64 = 10_000;
 const CHANGED_KEYS: u64 = 100;
 const DEPLOYED_KEYS: u64 = 10;
 
+/// Six polls and one report. A result requires more than 300 seconds.
+const IDLE_SECONDS: u64 = 331;
+
 pub(super) async fn measure(options: &Options) -> Result<Section> {
     let keys = options.keys.unwrap_or(CATALOG_KEYS);
     let edges = options.watchers.unwrap_or(SIMULATED_EDGES);
-    let idle_time = Duration::from_secs(options.idle_seconds);
-    let mut section = Section::new("Edges", method(keys, options.idle_seconds));
+    let idle_time = Duration::from_secs(options.idle_seconds.unwrap_or(IDLE_SECONDS));
+    let mut section = Section::new("Edges", method(keys, idle_time.as_secs()));
     let mut large = Hub::start(options, keys, edges).await?;
     let idle = MeteredEdge::join(options, &large.node, "bench/unchanging").await?;
     let others = async {

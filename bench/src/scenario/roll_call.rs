@@ -48,7 +48,7 @@ struct Counts {
 
 pub(super) async fn measure(options: &Options, builds: &[Product]) -> Result<Section> {
     let count = options.watchers.unwrap_or(INSTANCES);
-    let idle = Duration::from_secs(options.idle_seconds.min(IDLE_SECONDS));
+    let idle = Duration::from_secs(options.idle_seconds.unwrap_or(IDLE_SECONDS));
     let method = format!(
         "{} simulated instances of one user are spread over three nodes. Each has its own address \
          and a stream with `Prefer: {INSTANCE}`, and answers a roll call over a new connection. Up \

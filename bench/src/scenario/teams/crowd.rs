@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeMap,
     future::pending,
-    io,
+    io, mem,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -47,7 +47,7 @@ pub(super) struct Crowd {
 struct Tally(Arc<Mutex<Counts>>);
 
 #[derive(Default)]
-struct Counts {
+pub(super) struct Counts {
     /// `None` stands for a connection that failed.
     statuses: BTreeMap<Option<StatusCode>, u32>,
     bytes_read: usize,
@@ -137,34 +137,42 @@ impl Crowd {
             .any(|status| status.is_none_or(|status| !status.is_success()))
     }
 
-    /// Stops the clients, and reports their responses. A refusal that is not caused by a limit is an
+    /// Stops the clients, and returns their responses. A refusal that is not caused by a limit is an
     /// error, since such requests would put no load on the node.
-    pub(super) async fn stop(mut self, section: &mut Section, name: &str) -> Result<()> {
+    pub(super) async fn stop(mut self, name: &str) -> Result<Counts> {
         if let Some(ended) = self.clients.try_join_next() {
             ended??;
         }
         self.clients.shutdown().await;
-        let counts = self.tally.counts();
-        for (status, &count) in &counts.statuses {
-            let status = status.map(|status| status.as_u16());
-            let what = status.map_or("failed connections".to_owned(), |status| {
-                format!("responses with {status}")
-            });
+        let counts = mem::take(&mut *self.tally.counts());
+        for (status, count) in &counts.statuses {
+            let Some(status) = status else { continue };
             let is_expected =
-                matches!(status, None | Some(200..300 | 408 | 409 | 429 | 503 | 504 | 507));
-            ensure!(is_expected, "{name}: the busy team got {count} {what}");
-            section.add(
-                Product::Kvs,
-                format!("{name}: busy team, {what}"),
-                Unit::Count,
-                f64::from(count),
-            );
+                matches!(status.as_u16(), 200..300 | 408 | 409 | 429 | 503 | 504 | 507);
+            ensure!(is_expected, "{name}: the busy team got {count} responses with {status}");
         }
-        if counts.bytes_read > 0 {
+        Ok(counts)
+    }
+}
+
+impl Counts {
+    pub(super) fn successes(&self) -> u32 {
+        let is_success = |status: &Option<StatusCode>| status.is_some_and(|one| one.is_success());
+        self.statuses.iter().filter(|(status, _)| is_success(status)).map(|(_, count)| count).sum()
+    }
+
+    pub(super) fn add_to(&self, section: &mut Section, name: &str) {
+        for (status, &count) in &self.statuses {
+            let what = status.map_or("failed connections".to_owned(), |status| {
+                format!("responses with {}", status.as_u16())
+            });
+            let name = format!("{name}: busy team, {what}");
+            section.add(Product::Kvs, name, Unit::Count, f64::from(count));
+        }
+        if self.bytes_read > 0 {
             let name = format!("{name}: busy team, data read");
-            section.add(Product::Kvs, name, Unit::Bytes, float_len(counts.bytes_read));
+            section.add(Product::Kvs, name, Unit::Bytes, float_len(self.bytes_read));
         }
-        Ok(())
     }
 }
 

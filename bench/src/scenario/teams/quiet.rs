@@ -24,7 +24,7 @@ use crate::{
     cli::Options,
     console::note,
     load::{self, Load, SEED},
-    number::grouped,
+    number::{grouped, seconds},
     results::{Section, Unit},
     server::{Product, Server, retry},
     target::Endpoint,
@@ -34,10 +34,16 @@ use crate::{
 const KEYS: u64 = 100;
 
 /// Reads per second of the quiet team, and also its writes.
-const QUIET_RATE: f64 = 200.0;
+const QUIET_RATE: f64 = 20.0;
+
+/// The p99 of the quiet team may be this multiple of the ordinary one, and always this many microseconds.
+const ALLOWED_FACTOR: f64 = 5.0;
+const ALWAYS_ALLOWED: f64 = 5_000.0;
 
 /// Requests per second of an ordinary load, half of which are writes.
 const ORDINARY_RATE: f64 = 2_000.0;
+
+const METHODS: [&str; 2] = ["GET", "PUT"];
 
 const LISTERS: u32 = 100;
 
@@ -64,36 +70,89 @@ const ACTIVITIES: [(&str, Activity); 6] = [
     ("Costly schema", Activity::Schema),
 ];
 
-pub async fn measure(options: &Options) -> Result<Section> {
-    let window = Window { warmup: Duration::ZERO, length: all_rounds(options) };
+/// What both teams got during one activity.
+struct Outcome {
+    /// The p99 of the quiet team's reads and of its writes, in microseconds.
+    p99: [f64; 2],
+    slowest_list_or_watch: Duration,
+    failed: u64,
+    busy_successes: u32,
+}
+
+pub async fn measure(options: &Options, builds: &[Product]) -> Result<Section> {
+    // By default, each p99 then has 500 samples.
+    let length = Duration::from_secs(all_rounds(options).as_secs() * 5 / 3);
     let method = format!(
-        "A quiet team sends {QUIET_RATE} reads and {QUIET_RATE} writes per second. About twice a second, it \
-         lists its {KEYS} keys and opens a watch. A busy team does each of the following for {:?} \
-         on a new node. It sends an ordinary load of {} small requests per second, half of them \
-         writes. It writes 100 kB of random bytes over {CONNECTIONS} connections under a retention \
-         period, with and without a quota of 256 MiB. It lists 15 MB over {} connections. It leaks \
-         watches from {LEAKERS} addresses. It writes over {CONNECTIONS} connections against a schema that \
-         takes a million comparisons for each value. It repeats requests that are refused. No \
-         request of the quiet team should fail, and no ratio should exceed 5.",
-        window.length,
+        "A quiet team sends {QUIET_RATE} reads and {QUIET_RATE} writes per second, and about twice a \
+         second it lists its {KEYS} keys and opens a watch. A busy team puts each load on a new node \
+         for {}, and repeats requests that are refused. Its ordinary load is {} small \
+         requests per second, half of them writes. Its endless writes have 100 kB, use \
+         {CONNECTIONS} connections, and are kept as history, with or without a quota of 256 MiB. Its \
+         lists have 15 MB and use {} connections. It leaks watches from {LEAKERS} addresses. Its \
+         schema takes a million comparisons for each value. A p99 of the quiet team comes from {} \
+         requests. Its target is {ALLOWED_FACTOR} times that beside the ordinary load or {} ms, \
+         whichever is more.",
+        seconds(length),
         grouped(ORDINARY_RATE),
         options.readers.min(LISTERS),
+        grouped(QUIET_RATE * length.as_secs_f64()),
+        ALWAYS_ALLOWED / 1_000.0,
     );
     let mut section = Section::new("A quiet team beside a busy one", method);
-    let steady = |team: &Team<'_>, reads, rate| Load {
-        pace: Pace::Open(rate),
-        window,
-        threads: 1,
-        ..team.load(options, KEYS, reads)
-    };
-    let mut references = [None; 2];
+    let mut outcomes: Vec<Vec<Outcome>> = builds.iter().map(|_| Vec::new()).collect();
     for (name, activity) in ACTIVITIES {
-        let node = Server::start(Product::Kvs, options).await?;
-        let (quiet, busy) = (Team::create(&node, QUIET).await?, Team::create(&node, BUSY).await?);
+        for (&build, outcomes) in builds.iter().zip(&mut outcomes) {
+            let node = Server::start(build, options).await?;
+            let outcome = activity.observe(name, &node, options, length).await?;
+            for (method, p99) in METHODS.into_iter().zip(outcome.p99) {
+                section.add(build, format!("{name}: {method} p99"), Unit::Microseconds, p99);
+            }
+            if !matches!(activity, Activity::Ordinary | Activity::Leaks) {
+                let name = format!("{name}: successful requests of the busy team");
+                section.add(build, name, Unit::Count, f64::from(outcome.busy_successes));
+            }
+            outcomes.push(outcome);
+        }
+    }
+    for (&build, outcomes) in builds.iter().zip(&outcomes) {
+        for (place, method) in METHODS.into_iter().enumerate() {
+            let highest = outcomes.iter().map(|outcome| outcome.p99[place]).fold(0.0, f64::max);
+            let name = format!("Highest {method} p99, relative to its target");
+            section.add(build, name, Unit::Times, highest / target(outcomes[0].p99[place]));
+        }
+        let slowest = outcomes.iter().map(|outcome| outcome.slowest_list_or_watch).max();
+        let slowest = slowest.map(|time| 1e6 * time.as_secs_f64());
+        section.add(build, "Slowest list or watch of the quiet team", Unit::Microseconds, slowest);
+        let failed = float(outcomes.iter().map(|outcome| outcome.failed).sum());
+        section.add(build, "Failed requests of the quiet team", Unit::Count, failed);
+    }
+    Ok(section)
+}
+
+/// The highest p99 that is allowed, for this one beside the ordinary load.
+fn target(ordinary: f64) -> f64 {
+    (ALLOWED_FACTOR * ordinary).max(ALWAYS_ALLOWED)
+}
+
+impl Activity {
+    async fn observe(
+        self,
+        name: &str,
+        node: &Server,
+        options: &Options,
+        length: Duration,
+    ) -> Result<Outcome> {
+        let steady = |team: &Team<'_>, reads, rate| Load {
+            pace: Pace::Open(rate),
+            window: Window { warmup: Duration::ZERO, length },
+            threads: 1,
+            ..team.load(options, KEYS, reads)
+        };
+        let (quiet, busy) = (Team::create(node, QUIET).await?, Team::create(node, BUSY).await?);
         quiet.fill(KEYS).await?;
-        let crowd = activity.start(&busy, options).await?;
+        let crowd = self.start(&busy, options).await?;
         let ordinary = async {
-            if activity == Activity::Ordinary {
+            if self == Self::Ordinary {
                 load::run(&steady(&busy, 50, ORDINARY_RATE)).await?;
             }
             anyhow::Ok(())
@@ -103,47 +162,30 @@ pub async fn measure(options: &Options) -> Result<Section> {
         let (reads, writes, (mut failed, mut longest), ordinary) = tokio::join!(
             kvs_load::run(&reads),
             kvs_load::run(&writes),
-            list_and_watch(quiet.endpoint, window.length),
+            list_and_watch(quiet.endpoint, length),
             ordinary,
         );
         ordinary?;
-        if activity == Activity::Leaks && options.watchers.is_none() {
+        if self == Self::Leaks && options.watchers.is_none() {
             // On a slow machine, the leak has not yet reached the limit.
             let refused = async || crowd.was_refused().then_some(()).context("none was refused");
             retry("leaked watches reach a limit", Duration::from_mins(2), refused).await?;
             let (more, time) = list_and_watch(quiet.endpoint, Duration::from_secs(1)).await;
             (failed, longest) = (failed + more, longest.max(time));
         }
-        crowd.stop(&mut section, name).await?;
-        let mut add = |what: &str, unit, value: Option<f64>| {
-            section.add(Product::Kvs, format!("{name}: quiet team, {what}"), unit, value);
-        };
-        for ((method, figures), reference) in
-            [("GET", reads?), ("PUT", writes?)].into_iter().zip(&mut references)
-        {
+        let busy_successes = crowd.stop(name).await?.successes();
+        let mut p99 = [0.0; 2];
+        for ((method, figures), p99) in METHODS.into_iter().zip([reads?, writes?]).zip(&mut p99) {
             failed += figures.errors + figures.given_up;
             if let Some(error) = figures.first_error {
                 note(&format!("  a {method} of the quiet team failed: {error}"));
             }
-            let p99 = figures.reads.or(figures.writes).map(|latency| latency.p99);
-            add(&format!("{method} p99"), Unit::Microseconds, p99);
-            if let Some(reference) = *reference {
-                add(
-                    &format!("{method} p99 relative to the ordinary load"),
-                    Unit::Times,
-                    p99.map(|p99| p99 / reference),
-                );
-            } else {
-                *reference = Some(p99.context("all requests failed beside the ordinary load")?);
-            }
+            let latency = figures.reads.or(figures.writes);
+            *p99 = latency.with_context(|| format!("{name}: every {method} failed"))?.p99;
         }
-        add("slowest list or new watch", Unit::Microseconds, Some(1e6 * longest.as_secs_f64()));
-        add("failed requests", Unit::Count, Some(float(failed)));
+        Ok(Outcome { p99, slowest_list_or_watch: longest, failed, busy_successes })
     }
-    Ok(section)
-}
 
-impl Activity {
     /// Prepares the node, and starts the careless clients, of which an ordinary load has none.
     async fn start(self, team: &Team<'_>, options: &Options) -> Result<Crowd> {
         let Team { node, endpoint, .. } = *team;
@@ -214,4 +256,15 @@ async fn list_and_watch(team: Endpoint, length: Duration) -> (u64, Duration) {
         sleep(Duration::from_millis(250)).await;
     }
     (failed, longest)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::number::latency;
+
+    #[test]
+    fn the_target_is_five_times_the_ordinary_latency_but_at_least_five_milliseconds() {
+        assert_eq!([300.0, 2_300.0].map(target).map(latency), ["5.00 ms", "11.50 ms"]);
+    }
 }
