@@ -69,7 +69,7 @@ pub enum Scenario {
     MemoryLimit,
     /// Memory of an empty, idle server, beside other stores
     Empty,
-    /// Disk writes and memory of idle servers, beside etcd; waits for 11 minutes while other scenarios run
+    /// Disk writes and memory of idle servers, beside etcd; waits for 33 minutes while other scenarios run
     Idle,
     /// Bytes a day of a binding whose keys do not change
     IdleBinding,
@@ -145,7 +145,6 @@ impl Scenario {
         Self::LargeStore,
         Self::MemoryLimit,
         Self::Empty,
-        Self::Idle,
         Self::IdleBinding,
         Self::Subscribers,
         Self::IdleStreams,
@@ -157,6 +156,7 @@ impl Scenario {
         Self::ClusterSessions,
         Self::RollCall,
         Self::SitesBulk,
+        Self::Idle,
     ];
 
     pub const OF_THE_SMOKE_TEST: [Self; 20] = [

@@ -19,7 +19,7 @@ use crate::{
 const KEYS: u64 = 10_000;
 
 /// An idle node saves its state once in this time, so a shorter one would miss or exaggerate that.
-const SECONDS: u64 = 600;
+const SECONDS: u64 = 1_800;
 
 /// The servers of one product.
 pub(super) struct Store {
@@ -49,7 +49,7 @@ pub(super) async fn start(options: &Options, products: &[Product]) -> Result<Vec
 
 pub(super) async fn measure(options: Options, stores: Vec<Store>) -> Result<Section> {
     let length = Duration::from_secs(options.idle_seconds.unwrap_or(SECONDS));
-    let (settling, until_memory) = (length / 10, length / 2);
+    let (settling, until_memory) = (length / 10, length / 6);
     let method = format!(
         "A single server and a cluster of three get {} keys, and then no more requests. After \
          {}, the disk writes of each process are counted for {} and scaled to a \

@@ -1497,7 +1497,7 @@ spec:
                     - message: "write a duration such as 30s: a whole number and its unit, one of ms, s, m, h, d"
                       rule: self.matches('^[0-9]+(ms|s|m|h|d)$')
                   digest_leaves:
-                    description: "Leaves of the digest tree, which is in memory. 1048576 need 22 MB and suit millions of keys; 65536 need 1.4 MB and suit small installations. Allowed: 65536 or 1048576."
+                    description: "Leaves of the digest tree, which is in memory. 1048576 need 22 MB and suit millions of keys; 65536 need 1.4 MB and suit small installations. The default is 65536 if the node has less than 1 GiB. Allowed: 65536 or 1048576."
                     type: integer
                   disk_reserve:
                     description: "Disk space that writes leave free for flushes and compactions. With less free space, writes get 507, and reads are served. Smaller: more space for data, but a full disk can stop the store. Allowed: 16MiB to 64GiB."
