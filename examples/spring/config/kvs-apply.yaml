@@ -1,5 +1,4 @@
-# Each stage gets one JSON document in the key `data`, where Spring expects it.
-# Do not name the files application.yaml: Spring would also read those from ./config/*/, and mix all stages.
+# The file shop.yaml becomes the key `shop`, and so the properties shop.cart-limit and so on.
 stages:
   - {prefix: shop/test, from: [base]}
   - {prefix: shop/prod, from: [base, prod]}

@@ -1,0 +1,66 @@
+package dev.kalzu.kvs;
+
+import java.net.URI;
+import java.net.URISyntaxException;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Locale;
+import java.util.Set;
+import java.util.regex.Pattern;
+
+/** Parses the addresses of nodes into URIs without a final slash. Invalid ones cause a {@link KvsException}. */
+final class Addresses {
+    static final int MAX_PORT = 65_535;
+
+    private static final Pattern LINE_BREAK = Pattern.compile(",?\\s*\\n\\s*");
+
+    private Addresses() {}
+
+    /** Parses addresses that are separated by commas. */
+    static List<URI> parseList(String list) {
+        // What precedes an "@" may be a password, and may have commas itself.
+        if (list.contains("@")) {
+            throw invalid("..." + list.substring(list.lastIndexOf('@')));
+        }
+        return Arrays.stream(list.split(",", -1)).map(server -> parse(server.strip())).toList();
+    }
+
+    /** Parses a file, in which line breaks also separate addresses. The message of a failure continues the name of the file. */
+    static List<URI> parseFile(String text) {
+        String list = LINE_BREAK.matcher(text).replaceAll(",");
+        // The beginning of a half-written `https://db` would pass for the name of a host without TLS.
+        if (Arrays.stream(list.split(",", -1)).map(String::strip)
+                .anyMatch(server -> "http://".startsWith(server) || "https://".startsWith(server))) {
+            throw new KvsException("has no complete address");
+        }
+        try {
+            return parseList(list);
+        } catch (KvsException e) {
+            throw new KvsException("is invalid: " + e.getMessage());
+        }
+    }
+
+    static int port(URI server) {
+        return server.getPort() >= 0 ? server.getPort() : "https".equals(server.getScheme()) ? 443 : 80;
+    }
+
+    private static URI parse(String server) {
+        boolean hasScheme = server.contains("://");
+        try {
+            var uri = new URI(hasScheme ? server : "http://" + server);
+            String scheme = String.valueOf(uri.getScheme()).toLowerCase(Locale.ROOT);
+            boolean isPlain = uri.getRawQuery() == null && uri.getRawFragment() == null && !server.startsWith("unix:");
+            if (!Set.of("http", "https").contains(scheme) || uri.getHost() == null || uri.getPort() > MAX_PORT || !isPlain) {
+                throw invalid(server);
+            }
+            String port = uri.getPort() >= 0 ? ":" + uri.getPort() : hasScheme ? "" : ":8080";
+            return new URI(scheme + "://" + uri.getHost() + port + uri.getRawPath().replaceFirst("/+$", ""));
+        } catch (URISyntaxException e) {
+            throw invalid(server);
+        }
+    }
+
+    private static KvsException invalid(String server) {
+        return new KvsException("\"" + server + "\" is not an address such as db1:8080 or https://db1");
+    }
+}

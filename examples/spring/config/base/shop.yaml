@@ -1,0 +1,2 @@
+greeting: Grüße aus 東京 🛒
+cart-limit: 20

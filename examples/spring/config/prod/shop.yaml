@@ -1,0 +1,2 @@
+cart-limit: 50
+offer: Free shipping
