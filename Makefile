@@ -167,9 +167,10 @@ demo: ## import, list, export and compare every record of Debian's iso-codes
 	@scripts/setup interop
 	@e2e/interop/iso-codes/run
 
-test-interop: demo ## test with Consul's clients, five readers of files, four proxies, a second S3 server, systemd and Schemathesis
+test-interop: demo ## test with Consul's clients, Spring Boot, five readers of files, four proxies, a second S3 server, systemd and Schemathesis
 	@e2e/interop/consul/run
-	@e2e/interop/walkthrough examples/spring/README.md
+	@e2e/interop/walkthrough examples/spring/README.md examples/spring-consul/README.md
+	@scripts/clients spring
 	@e2e/interop/readers/run
 	@e2e/interop/proxy
 	@scripts/clients proxies

@@ -101,6 +101,19 @@ typescript_packages() (
   touch node_modules/.package-lock.json
 )
 
+# Prints only errors, and what tests print. Java's optimizing compiler only slows down such short runs.
+maven() {
+  MAVEN_OPTS="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Djansi.noreset=true ${MAVEN_OPTS:-}" mvn --batch-mode --quiet "$@" >&2
+}
+
+# maven_class_path POM [GOAL…]: prints the jars that the project needs at run time.
+maven_class_path() (
+  file=$(mktemp)
+  trap 'rm -f "$file"' EXIT
+  maven --file "$@" org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath -DincludeScope=runtime \
+    -Dmdep.outputFile="$file" && cat "$file"
+)
+
 # cargo_tool NAME VERSION: prints the path of a tool: an installed one, or one that is built once per machine. That build
 # is not optimized, since these tools run for seconds.
 cargo_tool() {

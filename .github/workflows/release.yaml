@@ -20,6 +20,8 @@ jobs:
         run: test "$GITHUB_REF_NAME" = "v$(source scripts/lib.bash && version)"
       - uses: actions/setup-go@v6
         with: { go-version: stable, cache: false }
+      - uses: actions/setup-java@v5
+        with: { distribution: temurin, java-version: "17" }
       - run: make release
       - run: sudo --preserve-env=HOME,PATH e2e/interop/package
       - uses: actions/upload-artifact@v4

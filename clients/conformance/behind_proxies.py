@@ -1,6 +1,7 @@
 """The main rules, behind real proxies. `scripts/clients proxies` runs them, as root."""
 
 import contextlib
+import json
 import os
 import subprocess
 import time
@@ -13,9 +14,10 @@ import pytest
 
 from certificates import Authority
 from cluster import DEADLINE, ENVIRONMENT, HOST, Cluster, eventually
-from library import Library, fails
+from library import Library, complete_only, fails, subscribers_only
 from names import NameServers
 from real_proxies import SETUPS, closing_late
+from roll_calls import start_roll_call
 
 # Clients reach a loopback address directly, whatever HTTP_PROXY says.
 NAME = "db.test"
@@ -96,6 +98,7 @@ def check_prompt_changes(cluster: Cluster, key: str, read: Callable[[], object],
     assert sorted(delays)[2] < limit, delays
 
 
+@complete_only
 def test_values(client: Library, key: str) -> None:
     # A proxy must not decode this name.
     name = f"{key}/a b?%2F+ä"
@@ -110,6 +113,7 @@ def test_values(client: Library, key: str) -> None:
         client.get(name)
 
 
+@complete_only
 def test_conditions(client: Library, key: str) -> None:
     """A proxy that compresses the value makes its entity tag weak."""
     client.put(key, value={"text": "x" * 5000}, if_absent=True)
@@ -122,6 +126,7 @@ def test_conditions(client: Library, key: str) -> None:
 
 
 @pytest.mark.parametrize("route", ["tinyproxy-plain"], indirect=True)
+@complete_only
 def test_no_write_meets_a_closing_connection(route: Route, language: str, key: str) -> None:
     """tinyproxy closes the connection after each response, and does not announce that."""
     with closing_late(route.environment["HTTP_PROXY"]) as url:
@@ -132,6 +137,7 @@ def test_no_write_meets_a_closing_connection(route: Route, language: str, key: s
                 assert client.value(key) == number
 
 
+@complete_only
 def test_a_session_reads_its_writes(client: Library, key: str) -> None:
     """nginx and HAProxy send requests to the two nodes in turn."""
     for number, write in enumerate([client.parallel, client.batch, client.atomic] * 3):
@@ -139,6 +145,7 @@ def test_a_session_reads_its_writes(client: Library, key: str) -> None:
         assert [entry["value"] for _, entry in client.tree(key)] == [number] * 4
 
 
+@complete_only
 def test_watch(client: Library, route: Route, key: str) -> None:
     client.watch(key)
     check_prompt_changes(route.cluster, key, lambda: client.next()["value"])
@@ -152,6 +159,24 @@ def test_bind(client: Library, route: Route, key: str) -> None:
     assert client.setting("name") == name
     check_prompt_changes(route.cluster, key, lambda: client.setting("port"))
     assert not client.bound()["error"]
+
+
+@subscribers_only
+def test_a_live_copy_answers_roll_calls(client: Library, route: Route, key: str) -> None:
+    # A proxy must not decode this name.
+    prefix, node = f"{key}/a b?%2F+ä", route.cluster.nodes[0]
+    route.cluster.put(f"{prefix}/a", 1)
+    client.live(prefix)
+    assert client.values() == {"a": 1}
+    path = f"/kv/{key}/_roll-calls"
+    # The second answer may meet the connection of the first, which a proxy may have closed.
+    for _ in range(2):
+        result = f"{path}?id={start_roll_call(node, path)}"
+
+        def running(result: str = result) -> int:
+            return json.loads(node.request("GET", result)[1])["users"].get("app", {}).get("running")
+
+        eventually(running, 1)
 
 
 @pytest.mark.parametrize("command", ["env", "render"])

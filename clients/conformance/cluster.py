@@ -115,8 +115,8 @@ class Cluster:
         assert status in (200, 201, 204), text
         return text and json.loads(text)
 
-    def put(self, key, value):
-        return self.write("PUT", f"/kv/{key}", json.dumps(value))
+    def put(self, key, value, ttl=None):
+        return self.write("PUT", f"/kv/{key}", json.dumps(value), f"&ttl={ttl}s" if ttl else "")
 
     def put_text(self, key, text, content_type="text/plain"):
         data = b64encode(text if isinstance(text, bytes) else text.encode()).decode()
@@ -125,8 +125,8 @@ class Cluster:
     def put_together(self, prefix, **values):
         self.batch([{"op": "put", "key": f"{prefix}/{name}", "value": value} for name, value in values.items()])
 
-    def batch(self, items):
-        results = self.write("POST", "/kv/_batch", json.dumps({"items": items}))["items"]
+    def batch(self, items, **fields):
+        results = self.write("POST", "/kv/_batch", json.dumps({"items": items} | fields))["items"]
         assert all(result["status"] < 300 for result in results), results
 
     def delete(self, key):

@@ -103,7 +103,7 @@ class Application:
     """A driver with one binding."""
 
     def __init__(self, folder: Path, prefix: str, language: str, place: Place) -> None:
-        self.prefix, self.language, self.place = prefix, language, place
+        self.folder, self.prefix, self.language, self.place = folder, prefix, language, place
         self.name = f"{prefix.removeprefix(ROOT + '/').replace('/', '-')}-{place.name}-{language}"
         self.log = logging_to(folder / f"{self.name}.log")
         self.library: Library | None = None
@@ -125,8 +125,9 @@ class Application:
 
     def history(self) -> list[object]:
         """The versions of its keys in the store, including those that a binding would refuse."""
-        assert self.library
-        return [self.library.history(f"{self.prefix}/{key}") for key in ("name", "port")]
+        options = ["--json", "--server", self.place.url, "--token", self.place.token]
+        lines = (kvs(self.folder, "history", f"{self.prefix}/{key}", *options) for key in ("name", "port"))
+        return [[json.loads(line)["uuid"] for line in text.splitlines()] for text in lines]
 
 
 @dataclass(frozen=True)

@@ -9,7 +9,10 @@ import signal
 import subprocess
 import sys
 import threading
+import tomllib
+import zipfile
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 
 import pytest
 
@@ -17,6 +20,7 @@ from cluster import HOST, PORTS, Cluster, eventually
 from library import CLIENTS
 
 ROOT = CLIENTS.parent
+VERSION = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
 sources = pytest.mark.parametrize("source", ["package", "git"])
 
 PAGE = """<script type="importmap">{"imports": {"#platform": "./dist/browser.js"}}</script>
@@ -55,9 +59,11 @@ def examples(folder, page, language):
     paths = [f"{folder}/README.md", f"docs/develop/{page}.md"]
     # Unlike `git show`, this skips a page that the release does not have.
     earlier = ["git", "grep", "-h", "", os.environ["KVS_RELEASE_COMMIT"], "--", *paths]
-    texts = [*((ROOT / path).read_text() for path in paths), subprocess.check_output(earlier, cwd=ROOT, text=True)]
+    found = subprocess.run(earlier, cwd=ROOT, text=True, stdout=subprocess.PIPE, check=False)
+    texts = [*((ROOT / path).read_text() for path in paths), found.stdout]
     [shown], blocks, released = (re.findall(rf"(?ms)^```{language}\n(.*?)^```$", text) for text in texts)
-    assert shown in blocks and released
+    # The library for Java is in no release before 0.5.
+    assert shown in blocks and (released or (language == "java" and found.returncode == 1))
     return list(dict.fromkeys(blocks + released))
 
 
@@ -122,6 +128,39 @@ def test_go(source, built, shell, tmp_path):
     for example in examples("clients/go", "go", "go"):
         (tmp_path / "main.go").write_text(example)
         assert shell(f"{local} && go mod tidy && go run .") == "db1\n"
+
+
+@sources
+def test_java(source, built, shell, cluster, tmp_path):
+    # In a repository of its own, no earlier installation can stand in for this one.
+    repository = Path(os.environ["KVS_CACHE"]) / "maven-installation"
+    shutil.rmtree(repository / "dev/kalzu", ignore_errors=True)
+    mvn = f"mvn --batch-mode --quiet -Dmaven.repo.local={repository}"
+    if source == "package":
+        for pom in built.glob("*.pom"):
+            file = pom if "parent" in pom.name else pom.with_suffix(".jar")
+            shell(f"{mvn} install:install-file -Dfile={file} -DpomFile={pom} >&2")
+    else:
+        shell(f"git clone file://{built}/kvs.git kvs && {mvn} --file kvs/clients/java install >&2")
+    shutil.copytree(CLIENTS / "conformance/applications/maven", tmp_path / "new")
+    shell(f"{mvn} --file new -Dkvs.version={VERSION} compile dependency:build-classpath -Dmdep.outputFile=jars >&2")
+    java = f"java -XX:TieredStopAtLevel=1 -cp new/target/classes:{(tmp_path / 'new/jars').read_text()}"
+    cluster.put("shop/db/host", "db1")
+    assert shell(f"{java} example.Shop") == "db1\n"
+    programs = [block for block in examples("clients/java", "java", "java") if "class Example" in block]
+    assert programs
+    for example in programs:
+        (tmp_path / "Example.java").write_text(example)
+        assert shell(f"{java} Example.java") == "db1\n"
+
+
+def test_each_jar_has_its_sources_and_javadoc_and_all_have_the_licences(built):
+    for name in "kvs", "kvs-spring-boot-starter":
+        for kind, ending in {"": ".class", "-sources": ".java", "-javadoc": "/package-summary.html"}.items():
+            with zipfile.ZipFile(built / f"{name}-{VERSION}{kind}.jar") as jar:
+                files = jar.namelist()
+            assert any(file.endswith(ending) for file in files) and not any("driver" in file for file in files)
+            assert {"META-INF/LICENSE-APACHE", "META-INF/LICENSE-MIT"} <= set(files)
 
 
 def test_rust_needs_no_rocksdb(built, shell, tmp_path):

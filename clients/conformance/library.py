@@ -17,10 +17,16 @@ from cluster import DEADLINE, ENVIRONMENT, eventually
 CLIENTS = Path(__file__).resolve().parents[1]
 DRIVERS = {
     "go": [os.environ["KVS_GO_DRIVER"]],
+    "java": ["java", f"@{os.environ['KVS_JAVA_DRIVER']}"],
     "python": [sys.executable, CLIENTS / "python/tests/driver.py"],
     "rust": [os.environ["KVS_RUST_DRIVER"]],
     "typescript": ["node", CLIENTS / "typescript/tests/driver.js"],
 }
+# These libraries have only `bind` and `live`. The complete ones also have requests such as `get`, and `watch`.
+SUBSCRIBERS = ["java"]
+COMPLETE = [language for language in DRIVERS if language not in SUBSCRIBERS]
+complete_only = pytest.mark.parametrize("language", COMPLETE)
+subscribers_only = pytest.mark.parametrize("language", SUBSCRIBERS)
 
 
 class LibraryError(Exception):
@@ -51,6 +57,9 @@ class Library:
         variables = dict(environment) | {
             f"KVS_{name.upper()}": str(text) for name, text in ({"secret_dir": os.devnull} | variables).items()
         }
+        self.is_complete = language in COMPLETE
+        # The HTTP method of `reach`.
+        self.method = "PUT" if self.is_complete else "GET"
         command, pipe, self.lines = [*wrapper, *DRIVERS[language]], subprocess.PIPE, queue.Queue()
         self.process = subprocess.Popen(command, env=ENVIRONMENT | variables, stdin=pipe, stdout=pipe)
         threading.Thread(target=self.read, daemon=True).start()
@@ -71,6 +80,23 @@ class Library:
         if "error" in outcome:
             raise LibraryError(outcome["error"])
         return outcome["ok"]
+
+    def reach(self, key, op="put"):
+        """Makes one request to a node. A library without `op` starts a live copy instead, and closes it again."""
+        if not self.is_complete:
+            return self.load(key)
+        return self.put(key, value=1) if op == "put" else self.call(op, key)
+
+    def check_distrust(self, key, op="put"):
+        """Checks that the node's certificate is refused. That fails a request at once, while a copy keeps trying."""
+        if self.is_complete:
+            with fails("(?i)^Other.*certificate"):
+                self.reach(key, op)
+            return
+        self.live(key, defaults={})
+        eventually(lambda: "certificate" in self.copy()["error"].lower())
+        assert self.copy()["age"] == 1e9
+        self.close()
 
     def value(self, key):
         return self.get(key)["value"]

@@ -4,10 +4,24 @@ import json
 from collections.abc import Callable
 from typing import Any
 
-from cluster import eventually
+from cluster import Node, eventually
 from proxy import Proxy
 
 Json = dict[str, Any]
+
+
+def start_roll_call(node: Node, path: str) -> str:
+    """Returns its id."""
+    responses = []
+
+    def is_admitted() -> bool:
+        responses.append(node.request("POST", path, "{}"))
+        return responses[-1][0] not in (429, 503)
+
+    eventually(is_admitted)
+    status, text = responses[-1]
+    assert status == 201, text
+    return json.loads(text)["id"]
 
 
 class RollCalls:
@@ -17,17 +31,7 @@ class RollCalls:
         self.proxy, self.path = proxy, f"/kv/{prefix}/_roll-calls"
 
     def start(self) -> str:
-        """Returns the id of a new roll call."""
-        responses = []
-
-        def is_admitted() -> bool:
-            responses.append(self.proxy.node.request("POST", self.path, "{}"))
-            return responses[-1][0] not in (429, 503)
-
-        eventually(is_admitted)
-        status, text = responses[-1]
-        assert status == 201, text
-        return json.loads(text)["id"]
+        return start_roll_call(self.proxy.node, self.path)
 
     def answers(self, call: str | None) -> list[Json]:
         """The instances that have answered a roll call so far. Failed starts have the id None."""

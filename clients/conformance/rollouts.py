@@ -42,9 +42,8 @@ def report(text: str) -> None:
 
 
 def start_teams(fleet: Fleet, stack: contextlib.ExitStack) -> list[Team]:
-    """Among any four teams in a row, each language has each stage and place once."""
-    languages = list(DRIVERS)
-    teams = [Team(fleet, f"t{at}", languages[at % 4 :] + languages[: at % 4]) for at in range(TEAMS)]
+    """Among as many teams in a row as there are languages, each language has each stage and place once."""
+    teams = [Team(fleet, f"t{at}", (list(DRIVERS) * TEAMS)[at:]) for at in range(TEAMS)]
     for team in teams:
         rollout = team.apply(FIRST_RELEASE, "--no-instances", "--wait")
         assert rollout.code == PASSED, str(rollout)
@@ -102,9 +101,10 @@ def undoes_crash(team: Team, victims: list[Application]) -> bool:
 
 
 def undoes_bad_deployments(teams: list[Team]) -> bool:
-    results = [undoes_wrong_type(team) for team in teams[:4]]
+    first, rest = teams[: len(DRIVERS)], teams[len(DRIVERS) :]
+    results = [undoes_wrong_type(team) for team in first]
     # In the last two teams, the applications at one place must be enough for the verdict.
-    victims = [*(team.canary for team in teams[:4]), teams[4].canary[:1], teams[5].canary[1:]]
+    victims = [*(team.canary for team in first), rest[0].canary[:1], rest[1].canary[1:]]
     with ThreadPoolExecutor(len(victims)) as threads:
         return all([*results, *threads.map(undoes_crash, teams, victims)])
 

@@ -34,23 +34,25 @@ def measure(language, client, node):
 
 
 def work(language, client, stop):
-    """Each key has one writer, so a read has only one correct result."""
+    """Each key has one writer, so a read has only one correct result. A mere subscriber checks only its copy."""
     counts, written, copy = Counter(rounds=0, stale_reads=0, copy_went_back=0, errors=0), {}, {}
     while not stop.wait(0.05):
         counts["rounds"] += 1
         number = counts["rounds"]
         key = f"soak/{language}/{number % 10}"
-        try:
-            if number % 7 == 0 and written.pop(key, None):
-                client.delete(key)
-            else:
-                client.put(key, value=number)
-                written[key] = number
-                counts["stale_reads"] += client.value(key) != number
-            counts["stale_reads"] += {key: entry["value"] for key, entry in client.tree(f"soak/{language}")} != written
-        except LibraryError as error:
-            counts["errors"] += 1
-            print(f"{language}: {error}", flush=True)
+        if client.is_complete:
+            try:
+                if number % 7 == 0 and written.pop(key, None):
+                    client.delete(key)
+                else:
+                    client.put(key, value=number)
+                    written[key] = number
+                    counts["stale_reads"] += client.value(key) != number
+                tree = {key: entry["value"] for key, entry in client.tree(f"soak/{language}")}
+                counts["stale_reads"] += tree != written
+            except LibraryError as error:
+                counts["errors"] += 1
+                print(f"{language}: {error}", flush=True)
         values = client.values()
         counts["copy_went_back"] += any(value < copy.get(name, 0) for name, value in values.items())
         copy |= values

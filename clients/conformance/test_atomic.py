@@ -5,7 +5,7 @@ import json
 import pytest
 
 from cluster import eventually
-from library import fails
+from library import complete_only, fails
 from proxy import lose_response, respond, too_few_acks
 
 
@@ -21,6 +21,7 @@ def content(client, prefix):
     return {key.removeprefix(f"{prefix}/"): entry["value"] for key, entry in client.tree(prefix)}
 
 
+@complete_only
 def test_all_operations_are_written_and_each_put_has_its_version(client, key):
     old = client.put(f"{key}/old", value=0)["uuid"]
     items = [put(f"{key}/a", 1, if_absent=True), delete(f"{key}/old", if_match=old), delete(f"{key}/absent")]
@@ -31,6 +32,7 @@ def test_all_operations_are_written_and_each_put_has_its_version(client, key):
     assert client.atomic(items=[]) == []
 
 
+@complete_only
 def test_one_refused_operation_fails_the_call_and_nothing_is_written(client, connect, cluster, proxy, key):
     client.batch(items=[put(f"{key}/a", 0), put(f"{key}/b", 0)])
     writer = connect(proxy, token=cluster.new_token(scopes=["read", "write"])["token"])
@@ -45,6 +47,7 @@ def test_one_refused_operation_fails_the_call_and_nothing_is_written(client, con
         assert content(client, key) == {"a": 0, "b": 0}
 
 
+@complete_only
 def test_an_older_node_is_named_and_gets_no_plain_batch(client, proxy, key):
     detail = "unknown field `atomic`, expected `items` at line 1 column 9"
     proxy.faults = [respond(422, "content-wrong", detail)]
@@ -53,6 +56,7 @@ def test_an_older_node_is_named_and_gets_no_plain_batch(client, proxy, key):
     assert (proxy.count("POST"), content(client, key)) == (1, {})
 
 
+@complete_only
 def test_a_plain_batch_has_no_field_that_an_older_node_refuses(client, proxy, key):
     bodies = []
     proxy.faults = [lambda exchange: (bodies.append(exchange.body), exchange.forward())]
@@ -60,6 +64,7 @@ def test_a_plain_batch_has_no_field_that_an_older_node_refuses(client, proxy, ke
     assert list(json.loads(bodies[0])) == ["items"]
 
 
+@complete_only
 def test_only_unconditional_puts_are_repeated_after_a_lost_response(client, proxy, key):
     proxy.faults = [lose_response]
     client.atomic(items=[put(f"{key}/a", 1), put(f"{key}/b", 1)])
@@ -71,6 +76,7 @@ def test_only_unconditional_puts_are_repeated_after_a_lost_response(client, prox
         assert (proxy.count("POST"), client.value(f"{key}/a")) == (1, value)
 
 
+@complete_only
 def test_an_error_does_not_deny_that_a_batch_was_written(client, proxy, key):
     older_node = respond(422, "content-wrong", "unknown field `atomic`")
     for value, faults, error in [(1, [lose_response, older_node], "OutcomeUnknown"), (2, [too_few_acks], "Unack")]:
@@ -80,6 +86,7 @@ def test_an_error_does_not_deny_that_a_batch_was_written(client, proxy, key):
         assert (client.value(key), "nothing was written" in str(failure.value)) == (value, False)
 
 
+@complete_only
 def test_the_session_covers_the_batch(client, proxy, key):
     sessions = []
 
@@ -96,15 +103,15 @@ def test_the_session_covers_the_batch(client, proxy, key):
 
 
 @pytest.mark.parametrize("kind", ["live", "bind"])
-def test_a_follower_on_another_node_calls_back_once_with_all_of_a_batch(connect, proxies, key, kind):
-    writer, follower = map(connect, proxies)
-    writer.atomic(items=[put(f"{key}/name", "0"), put(f"{key}/port", 1)], acks="all")
+def test_a_follower_on_another_node_calls_back_once_with_all_of_a_batch(connect, cluster, proxies, key, kind):
+    follower = connect(proxies[1])
+    cluster.put_together(key, name="0", port=1)
     follower.call(kind, key)
     for number in range(1, 7):
         # The keys at both ends are more than a frame of the replication apart.
         padding = [put(f"{key}/padding{n}", "x" * 400_000 * (number % 2)) for n in range(4)]
         debug = put(f"{key}/debug", True) if number % 2 else delete(f"{key}/debug")
-        writer.atomic(items=[put(f"{key}/name", str(number)), *padding, debug, put(f"{key}/port", number + 1)])
+        cluster.batch([put(f"{key}/name", str(number)), *padding, debug, put(f"{key}/port", number + 1)], atomic=True)
         eventually(lambda number=number: len(follower.calls()) >= number)
     shown = [call.get("values") or call["value"] for call in follower.calls()]
     expected = [(str(number), bool(number % 2), number + 1) for number in range(1, 7)]

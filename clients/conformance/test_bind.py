@@ -5,7 +5,7 @@ import json
 import pytest
 
 from cluster import Cluster, eventually
-from library import DRIVERS, Library, fails
+from library import DRIVERS, Library, complete_only, fails
 
 REQUIRED = {"name": "shop", "port": 80}
 SHOP = REQUIRED | {"ratio": 0, "debug": False, "tags": [], "db": {"user": "", "password": ""}}
@@ -54,9 +54,9 @@ def test_a_binding_reports_each_new_value_once(client, cluster, key):
     eventually(client.calls, [{"value": first}, {"value": first | {"port": 81}}])
 
 
-def test_a_change_that_leaves_the_typed_value_alone_calls_no_callback(client: Library, language: str) -> None:
-    if language == "rust":
-        pytest.skip("A bound type need not implement PartialEq, so Rust compares only documents.")
+# A bound type need not implement PartialEq, so Rust compares only documents.
+@pytest.mark.parametrize("language", [language for language in DRIVERS if language != "rust"])
+def test_a_change_that_leaves_the_typed_value_alone_calls_no_callback(client: Library) -> None:
     client.fake(values={"shop": REQUIRED | {"db": SHOP["db"]}})
     client.bind("shop")
     for name, value in {"unknown": 1, "db/unknown": 1, "debug": False, "port": 81}.items():
@@ -121,6 +121,7 @@ def test_without_a_type_the_value_is_the_plain_document(client, cluster, key):
     eventually(lambda: client.bound()["value"], {"a": {"text": "5432"}, "__proto__": {"b": [None, 2**62 + 1]}})
 
 
+@complete_only
 def test_an_entry_is_decoded_to_a_plain_value(client, cluster, key):
     for data, plain in [("db1", "db1"), ("1.10", "1.10"), (b"\0\xff", {"base64": "AP8="})]:
         cluster.put_text(key, data)

@@ -8,7 +8,7 @@ import pytest
 
 from certificates import Authority
 from cluster import HOST, PORTS, Cluster, eventually
-from library import fails
+from library import complete_only, fails
 from names import NameServers
 from proxy import Proxy
 
@@ -22,6 +22,7 @@ def names(tmp_path):
         yield names
 
 
+@complete_only
 def test_a_slow_lookup_does_not_prevent_a_connection(connect, cluster, names, key):
     cluster.put(f"{key}/a", 1)
     # A lookup takes longer than a library waits for a frozen node, or for a heartbeat.
@@ -51,9 +52,11 @@ def test_no_proxy_excepts_names(connect, cluster, proxy, names, key):
         proxy.requests.clear()
         environment = USE_PROXY | {"http_proxy": proxy.url, "no_proxy": entry}
         client = connect(server=f"db.shop.test:{port}", environment=environment, wrapper=names.wrapper())
-        client.put(key, value=1)
+        client.reach(key)
+        assert proxy.count(client.method) == uses_proxy, entry
+        proxy.requests.clear()
         client.live(key)
-        assert (proxy.count("PUT"), bool(proxy.count("GET"))) == (uses_proxy, uses_proxy), entry
+        assert bool(proxy.count("GET")) == uses_proxy, entry
         client.kill()
 
 
@@ -69,16 +72,16 @@ def test_no_proxy_excepts_addresses_and_networks(connect, cluster, proxy, key):
         proxy.requests.clear()
         environment = USE_PROXY | {"HTTP_PROXY": proxy.url, "NO_PROXY": entry}
         client = connect(server=f"0.0.0.0:{direct.port}", environment=environment)
-        client.put(key, value=1)
-        assert proxy.count("PUT") == uses_proxy, entry
+        client.reach(key)
+        assert proxy.count(client.method) == uses_proxy, entry
         client.kill()
     direct.down()
 
 
 def test_loopback_is_reached_directly_beside_other_servers(connect, cluster, proxy, key):
     environment = USE_PROXY | {"HTTP_PROXY": proxy.url}
-    connect(server=f"{cluster.nodes[0].url},db.test", environment=environment).put(key, value=1)
-    assert proxy.count("PUT") == 0
+    connect(server=f"{cluster.nodes[0].url},db.test", environment=environment).reach(key)
+    assert proxy.requests == []
 
 
 def test_a_failing_proxy_is_named_without_its_password(connect, key):
@@ -87,7 +90,7 @@ def test_a_failing_proxy_is_named_without_its_password(connect, key):
         server="db.test", environment=USE_PROXY | {"HTTP_PROXY": f"http://ann:hunter2@{address}"}, timeout=2
     )
     with fails(f"(?s)^Unavailable(?!.*hunter2)(?=.*proxy).*{address}"):
-        client.put(key, value=1)
+        client.reach(key)
 
 
 @pytest.mark.parametrize("address", ["ann:hun#ter2@{}", "ann:12#ter2@{}", "ann:ter2@127.0.0.1:99999"])
@@ -96,7 +99,7 @@ def test_an_invalid_proxy_is_neither_bypassed_nor_shown(connect, cluster, names,
     environment = USE_PROXY | {"HTTP_PROXY": "http://" + address.format(f"{HOST}:{next(PORTS)}")}
     settings = {"server": f"db.test:{cluster.nodes[0].port}", "wrapper": names.wrapper(), "timeout": 2}
     with fails("(?is)^(?!.*ter2)(?!.*ann:12).*HTTP_PROXY"):
-        connect(environment=environment, **settings).put(key, value=1)
+        connect(environment=environment, **settings).reach(key)
 
 
 def test_a_self_signed_certificate_is_its_own_authority(connect, tmp_path):
@@ -109,9 +112,8 @@ def test_a_self_signed_certificate_is_its_own_authority(connect, tmp_path):
         {"cert_file": "own.crt", "key_file": "own.key"},
     )
     with Cluster(tmp_path, 1, context, tls=tls) as cluster:
-        connect(*cluster.nodes, token=cluster.token, ca=tmp_path / "own.crt").put("a", value=1)
-        with fails("(?i)^Other.*certificate"):
-            connect(*cluster.nodes, token=cluster.token, ca=tmp_path / "other.crt").put("a", value=2)
+        connect(*cluster.nodes, token=cluster.token, ca=tmp_path / "own.crt").reach("a")
+        connect(*cluster.nodes, token=cluster.token, ca=tmp_path / "other.crt").check_distrust("a")
 
 
 def test_a_refused_client_certificate_is_named(connect, tmp_path):
@@ -119,6 +121,6 @@ def test_a_refused_client_certificate_is_named(connect, tmp_path):
     (tmp_path / "app.pem").write_text(Authority(tmp_path / "stranger").issue("app"))
     with Cluster(tmp_path, 1, authority.context, tls=authority.tls) as cluster:
         client = connect(*cluster.nodes, token="", ca=authority.file, cert=tmp_path / "app.pem", timeout=5)
-        for call in client.get, client.live:
+        for op in "get", "live":
             with fails("(?i)client certificate"):
-                call("a")
+                client.reach("a", op)

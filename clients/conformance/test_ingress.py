@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from cluster import Cluster, eventually
-from library import Library, fails
+from library import Library, complete_only, fails
 from proxy import Proxy, respond
 
 Connect = Callable[..., Library]
@@ -17,14 +17,21 @@ pytestmark = pytest.mark.parametrize("status", [404, 200])
 
 @pytest.mark.parametrize(("start", "state", "field"), [("bind", "bound", "value"), ("live", "copy", "values")])
 def test_a_copy_starts_with_its_fallback_and_catches_up(
-    connect: Connect, proxy: Proxy, key: str, tmp_path: Path, status: int, start: str, state: str, field: str
+    connect: Connect,
+    cluster: Cluster,
+    proxy: Proxy,
+    key: str,
+    tmp_path: Path,
+    status: int,
+    start: str,
+    state: str,
+    field: str,
 ) -> None:
     first, second, file = connect(proxy), connect(proxy), str(tmp_path / "cache")
-    first.put(f"{key}/name", value="shop")
-    first.put(f"{key}/port", value=2)
+    cluster.put_together(key, name="shop", port=2)
     first.call(start, key, cache=file)
     first.close()
-    first.put(f"{key}/port", value=3)
+    cluster.put(f"{key}/port", 3)
     proxy.faults = [respond(status)] * 1000
     first.call(start, key, cache=file)
     second.call(start, key, defaults=SETTINGS)
@@ -50,6 +57,16 @@ def test_a_copy_without_a_valid_fallback_fails(
             client.call(start, key, **options)
 
 
+def test_a_copy_starts_at_the_next_address(
+    connect: Connect, cluster: Cluster, proxies: list[Proxy], key: str, status: int
+) -> None:
+    cluster.put(key, SETTINGS)
+    proxies[0].faults = [respond(status)] * 1000
+    for op in ("live", "bind"):
+        connect(*proxies).call(op, key)
+
+
+@complete_only
 def test_a_watch_goes_on(client: Library, cluster: Cluster, proxy: Proxy, key: str, status: int) -> None:
     client.watch(key)
     cluster.put(f"{key}/a", 1)
@@ -61,19 +78,21 @@ def test_a_watch_goes_on(client: Library, cluster: Cluster, proxy: Proxy, key: s
     assert client.event() == ("put", "a", 2)
 
 
+@complete_only
 def test_a_read_goes_to_the_next_address(connect: Connect, proxies: list[Proxy], key: str, status: int) -> None:
     client = connect(*proxies)
     client.put(key, value=SETTINGS, acks="2")
     proxies[0].faults = [respond(302, content_type="text/plain")] * 1000
     connect(*proxies).get(key)
     proxies[0].faults = [respond(status)] * 1000
-    for op in ("get", "watch", "live", "bind"):
+    for op in ("get", "watch"):
         connect(*proxies).call(op, key)
     proxies[1].faults = proxies[0].faults.copy()
     with fails("Other.*unexpected response"):
         client.get(key)
 
 
+@complete_only
 def test_a_write_is_repeated_only_if_it_was_refused(
     connect: Connect, proxies: list[Proxy], key: str, status: int
 ) -> None:
@@ -86,6 +105,7 @@ def test_a_write_is_repeated_only_if_it_was_refused(
     assert [proxy.count("PUT") for proxy in proxies] == [1, 1]
 
 
+@complete_only
 def test_a_delete_fails(client: Library, proxy: Proxy, key: str, status: int) -> None:
     for kind in ("text/html", "text/plain"):
         proxy.faults = [respond(status, content_type=kind)]

@@ -8,7 +8,7 @@ from collections.abc import Callable
 import pytest
 
 from cluster import Cluster, eventually
-from library import Library, fails
+from library import Library, complete_only, fails
 from proxy import Proxy, hang, lose_response, respond
 from roll_calls import RollCalls
 
@@ -41,7 +41,7 @@ def test_a_subscriber_answers_with_its_name_and_is_counted(
 ) -> None:
     client, before_start = connect(proxy, instance=name), time.monotonic()
     # The write begins a session, which an answer must not carry.
-    client.put(f"{key}-beside", value=1)
+    client.reach(f"{key}-beside")
     client.call(kind, f"{key}/")
     assert "instance" in preferences_of_last_stream(proxy)
     after_start = time.monotonic()
@@ -60,6 +60,7 @@ def test_a_subscriber_answers_with_its_name_and_is_counted(
     assert [row["name"] for row in tally["instances"]] == [answer["name"]]
 
 
+@complete_only
 def test_a_watch_is_no_instance(client: Library, proxy: Proxy, calls: RollCalls, key: str) -> None:
     client.watch(key, after="start")
     client.next()
@@ -110,7 +111,7 @@ def test_the_application_can_refuse_only_the_present_value(
 
 # Rust has no callbacks, and a panic in Go ends the program.
 @both_kinds
-@pytest.mark.parametrize("language", ["go", "python", "typescript"])
+@pytest.mark.parametrize("language", ["go", "java", "python", "typescript"])
 def test_a_subscriber_is_busy_during_a_callback_and_refuses_if_that_throws(
     client: Library, cluster: Cluster, calls: RollCalls, key: str, language: str, kind: str
 ) -> None:

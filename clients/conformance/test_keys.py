@@ -3,9 +3,11 @@ from urllib.parse import quote
 import pytest
 
 from cluster import eventually
-from library import fails
+from library import complete_only, fails
 
 BYTES = {"type": "image/png", "base64": "AP/+Cg0="}
+
+pytestmark = complete_only
 
 
 def test_values_return_as_they_were_written(client, key):

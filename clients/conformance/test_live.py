@@ -5,12 +5,12 @@ import time
 import pytest
 
 from cluster import eventually
-from library import DRIVERS, check_search, fails
+from library import DRIVERS, check_search, complete_only, fails
 
 
 def test_a_copy_has_the_content_and_reports_each_change(client, cluster, key):
     for name in ("", "-beside", "/db/host"):
-        client.put(key + name, value="db1")
+        cluster.put(key + name, "db1")
     client.live(key)
     assert client.values() == {"db/host": "db1"}
     cluster.put(f"{key}/port", 5432)
@@ -21,7 +21,7 @@ def test_a_copy_has_the_content_and_reports_each_change(client, cluster, key):
 
 def test_a_copy_outlasts_an_outage_and_ages(client, cluster, proxy, key):
     cluster.put(f"{key}/a", 1)
-    client.put(f"{key}/brief", value=1, ttl=2)
+    cluster.put(f"{key}/brief", 1, ttl=2)
     client.live(key)
     proxy.down()
     cluster.delete(f"{key}/a")
@@ -41,10 +41,10 @@ def test_values_expire_by_the_time_of_the_node(connect, cluster, proxy, key, hou
         rb'("(?:now|expires)":)(\d+)', lambda found: b"%s%d" % (found[1], int(found[2]) + shift), event
     )
     client = connect(proxy)
-    client.put(f"{key}/lasting", value=1, ttl=3600)
+    cluster.put(f"{key}/lasting", 1, ttl=3600)
     client.live(key)
     assert client.values() == {"lasting": 1}
-    client.put(f"{key}/brief", value=1, ttl=5)
+    cluster.put(f"{key}/brief", 1, ttl=5)
     assert client.changed() == ["brief"]
     proxy.down()
     eventually(client.values, {"lasting": 1})
@@ -95,8 +95,8 @@ def test_another_library_starts_from_the_cache_while_the_store_is_away(
     values = {"a": [2**70 + 1, "ä"], "b": blob, "c": None}
     writer = connect(proxy)
     writer.live(key, cache=str(file))
-    for name, value in values.items():
-        writer.put(f"{key}/{name}", **blob if value is blob else {"value": value})
+    cluster.put_together(key, a=values["a"], c=None)
+    cluster.put_text(f"{key}/b", b"\0\xff", blob["type"])
     eventually(writer.values, values)
     writer.close()
     assert (list(tmp_path.iterdir()), file.stat().st_mode & 0o777) == ([file], 0o600)
@@ -148,8 +148,14 @@ def test_the_folder_of_a_cache_is_created(client, cluster, key, tmp_path):
 def test_a_prefix_may_end_with_a_slash(client, cluster, key):
     cluster.put(f"{key}/a", 1)
     client.live(f"{key}/")
+    assert client.values() == {"a": 1}
+
+
+@complete_only
+def test_the_prefix_of_a_request_may_end_with_a_slash(client, cluster, key):
+    cluster.put(f"{key}/a", 1)
     client.watch(f"{key}/", after="start")
-    assert (client.values(), client.event()) == ({"a": 1}, ("put", "a", 1))
+    assert client.event() == ("put", "a", 1)
     assert (client.list(f"{key}/"), client.tree(f"{key}/")) == (client.list(key), client.tree(key))
 
 

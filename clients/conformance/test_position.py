@@ -240,8 +240,10 @@ def test_a_missing_or_malformed_position_is_ignored(app: Application, proxy: Pro
         assert reloads(proxy) == [], member
 
 
-def test_a_file_with_a_malformed_position_still_starts_a_copy(app: Application, proxy: Proxy, key: str) -> None:
-    app.client.put(f"{key}/a", value=1)
+def test_a_file_with_a_malformed_position_still_starts_a_copy(
+    app: Application, cluster: Cluster, proxy: Proxy, key: str
+) -> None:
+    cluster.put(f"{key}/a", 1)
     app.run_once()
     app.file.write_text(json.dumps(app.saved() | {"cursor": 7}))
     proxy.faults = [respond(404)] * 1000

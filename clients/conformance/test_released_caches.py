@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from library import DRIVERS, Library
+from library import COMPLETE, Library
 from proxy import Proxy
 
 FOLDERS = sorted((Path(__file__).parent / "released_caches").iterdir())
@@ -30,7 +30,8 @@ def test_a_copy_starts_from_the_file_of_any_released_library(
 ) -> None:
     proxy.down()
     client = connect(proxy, timeout=1)
-    for writer in DRIVERS:
+    # Releases before 0.5 had only the complete libraries.
+    for writer in sorted({*COMPLETE, *(file.stem for file in folder.iterdir())}):
         file = shutil.copy(folder / f"{writer}.json", tmp_path)
         client.live("shop", cache=file)
         assert client.values() == VALUES, writer

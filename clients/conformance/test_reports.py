@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from cluster import HOST, PORTS, SECOND_HOST, Cluster
-from library import Library, fails
+from library import Library, complete_only, fails
 from names import NameServers
 from proxy import Proxy, respond
 
@@ -17,8 +17,8 @@ Connect = Callable[..., Library]
 
 def errors(client: Library, key: str) -> list[str]:
     """Returns the errors of a read, two kinds of writes and a stream, which must all fail."""
-    texts = []
-    for op, arguments in [("get", {}), ("put", {"value": 1}), ("delete", {}), ("live", {})]:
+    texts, requests = [], [("get", {}), ("put", {"value": 1}), ("delete", {})] if client.is_complete else []
+    for op, arguments in [*requests, ("live", {})]:
         with fails("unexpected response") as failure:
             client.call(op, key, **arguments)
         texts.append(str(failure.value))
@@ -42,11 +42,13 @@ def test_a_web_page_is_no_value_and_is_not_quoted(connect: Connect, proxy: Proxy
         assert "<h1>" not in text
 
 
+@complete_only
 def test_a_stored_web_page_is_a_value(client: Library, cluster: Cluster, key: str) -> None:
     cluster.put_text(key, "<h1>Sorry</h1>", "text/html")
     assert client.decode(key) == "<h1>Sorry</h1>"
 
 
+@complete_only
 def test_a_watch_logs_each_outage_once_unless_it_reconnects_at_once(
     log: Callable[[], str], connect: Connect, cluster: Cluster, proxy: Proxy, key: str
 ) -> None:

@@ -3,10 +3,11 @@ import time
 import pytest
 
 from cluster import eventually
-from library import check_search, fails
+from library import COMPLETE, DRIVERS, check_search, complete_only, fails
 from proxy import hang, lose_response, respond, too_few_acks, truncate_body
 
 
+@complete_only
 def test_a_node_that_is_down_is_left(connect, proxies, key):
     proxies[0].down()
     client = connect(*proxies)
@@ -16,6 +17,7 @@ def test_a_node_that_is_down_is_left(connect, proxies, key):
     assert client.value(key) == 1
 
 
+@complete_only
 def test_a_frozen_node_is_left_and_gets_no_write(connect, cluster, proxies, key):
     cluster.put(key, 1)
     proxies[0].freeze()
@@ -26,6 +28,7 @@ def test_a_frozen_node_is_left_and_gets_no_write(connect, cluster, proxies, key)
     assert proxies[0].count("PUT") == 0
 
 
+@complete_only
 def test_a_node_that_is_cut_off_is_left(connect, cluster, proxies, key):
     cluster.put(key, 1)
     proxies[0].headers["kvs-cut-off"] = "9"
@@ -34,6 +37,7 @@ def test_a_node_that_is_cut_off_is_left(connect, cluster, proxies, key):
 
 
 @pytest.mark.parametrize("op", ["put", "get"])
+@complete_only
 def test_the_first_requests_avoid_a_node_that_is_cut_off(connect, cluster, proxies, key, op):
     def avoids_node(client):
         proxies[0].requests.clear()
@@ -47,6 +51,7 @@ def test_the_first_requests_avoid_a_node_that_is_cut_off(connect, cluster, proxi
     connect(*proxies).put(key, value=2)
 
 
+@complete_only
 def test_the_search_for_a_node_in_contact_asks_for_the_session(connect, proxies, key):
     proxies[1].faults = [respond(503, "session-behind")] * 1000
     client = connect(*proxies)
@@ -56,6 +61,7 @@ def test_the_search_for_a_node_in_contact_asks_for_the_session(connect, proxies,
     assert all("kvs-session" in headers for method, headers in proxies[1].requests if method == "POST")
 
 
+@complete_only
 def test_a_full_disk_is_an_error_only_on_all_nodes(connect, proxies, key):
     client = connect(*proxies)
     proxies[0].faults = [respond(507, "disk-full")] * 1000
@@ -65,6 +71,7 @@ def test_a_full_disk_is_an_error_only_on_all_nodes(connect, proxies, key):
         client.put(key, value=2)
 
 
+@complete_only
 def test_a_read_is_repeated_after_any_fault(client, cluster, proxy, key):
     cluster.put(key, 1)
     proxy.faults = [lose_response, truncate_body, respond(502), respond(504)]
@@ -73,12 +80,14 @@ def test_a_read_is_repeated_after_any_fault(client, cluster, proxy, key):
     assert client.batch(items=[{"op": "get", "key": key}])[0]["ok"]["value"] == 1
 
 
+@complete_only
 def test_any_write_is_repeated_after_a_refusal(client, proxy, key):
     proxy.faults = [respond(503, "syncing"), respond(429, "too-many-requests"), respond(409, "contended")]
     client.put(key, value=1, if_absent=True)
     assert proxy.count("PUT") == 4
 
 
+@complete_only
 def test_an_idempotent_write_is_repeated_after_a_broken_connection(client, proxy, key):
     for op in ("put", "patch", "delete"):
         proxy.faults = [lose_response]
@@ -86,6 +95,7 @@ def test_an_idempotent_write_is_repeated_after_a_broken_connection(client, proxy
         assert proxy.count(op.upper()) == 2
 
 
+@complete_only
 def test_other_writes_are_sent_once(client, proxy, key):
     for fault, op, arguments in [
         (lose_response, "put", {"value": 1, "if_absent": True}),
@@ -101,12 +111,14 @@ def test_other_writes_are_sent_once(client, proxy, key):
         assert len(proxy.requests) == 1
 
 
+@complete_only
 def test_a_refusal_does_not_hide_that_an_earlier_attempt_may_have_been_applied(client, proxy, key):
     proxy.faults = [lose_response, respond(401, "token-expired")]
     with fails("OutcomeUnknown"):
         client.put(key, value=1)
 
 
+@complete_only
 def test_a_write_that_a_frozen_node_may_still_apply_is_not_repeated(connect, proxy, key):
     proxy.faults = [hang]
     with fails("OutcomeUnknown|Unavailable") as error:
@@ -115,6 +127,7 @@ def test_a_write_that_a_frozen_node_may_still_apply_is_not_repeated(connect, pro
     assert proxy.count("PUT") <= ("OutcomeUnknown" in str(error.value))
 
 
+@complete_only
 def test_a_202_is_no_success(client, proxy, key):
     proxy.faults = [too_few_acks]
     with fails("Unacknowledged"):
@@ -122,13 +135,17 @@ def test_a_202_is_no_success(client, proxy, key):
     assert (client.value(key), proxy.count("PUT")) == (1, 1)
 
 
+@complete_only
 def test_nothing_is_sent_before_retry_after(connect, proxy, key):
     proxy.faults = [respond(429, "too-many-requests", retry_after=3600)]
     with fails("Unavailable"):
         connect(proxy, timeout=1).get(key)
 
 
-@pytest.mark.parametrize(("start", "wait"), [("watch", "next"), ("live", "changed")])
+@pytest.mark.parametrize(
+    ("language", "start", "wait"),
+    [(language, "watch", "next") for language in COMPLETE] + [(language, "live", "changed") for language in DRIVERS],
+)
 def test_a_stream_does_not_reconnect_before_retry_after(client, cluster, proxy, key, start, wait):
     times = []
 
@@ -145,12 +162,14 @@ def test_a_stream_does_not_reconnect_before_retry_after(client, cluster, proxy, 
     assert time.monotonic() - times[0] >= 2
 
 
+@complete_only
 def test_without_a_node_the_error_names_the_address(connect, proxy, key):
     proxy.down()
     with fails(f"Unavailable.*{proxy.port}"):
         connect(proxy, timeout=1).put(key, value=1)
 
 
+@complete_only
 def test_a_redirect_or_the_page_of_another_server_is_an_error(client, proxies, key):
     for fault in (respond(307, location=f"{proxies[1].url}/kv/a"), respond(404), respond(200)):
         proxies[0].faults = [fault] * 1000

@@ -10,7 +10,7 @@ import pytest
 
 from certificates import Authority
 from cluster import HOST, PORTS, Cluster, eventually
-from library import Library, fails
+from library import Library, complete_only, fails
 
 
 def mount(folder: Path, **files: str) -> Path:
@@ -61,20 +61,25 @@ def test_tls_is_turned_on_renewed_and_turned_off(connect, authority, other_autho
         folder = mount(tmp_path / "secret", url=node.url, token=cluster.token)
         client = connect(token="", secret_dir=folder, timeout=20)
         client.live("shop")
-        client.watch("shop")
+        if client.is_complete:
+            client.watch("shop")
         for value, issuer in enumerate([authority, other_authority, None]):
             node.kill()
             files = {"url": f"https://{HOST}:{node.port}", "ca": issuer.pem} if issuer else {"url": node.url}
             mount(folder, token=cluster.token, **files)
             restart(cluster, issuer)
-            # A write with a condition is not repeated, so its first attempt has to use the new files.
-            client.put(f"shop/{value}", value=value, if_absent=True)
-            while (event := client.event())[0] != "put":
-                pass
-            assert event == ("put", str(value), value)
+            if client.is_complete:
+                # A write with a condition is not repeated, so its first attempt has to use the new files.
+                client.put(f"shop/{value}", value=value, if_absent=True)
+                while (event := client.event())[0] != "put":
+                    pass
+                assert event == ("put", str(value), value)
+            else:
+                cluster.put(f"shop/{value}", value)
             eventually(client.values, {str(n): n for n in range(value + 1)})
 
 
+@complete_only
 def test_a_new_address_gets_the_next_request_and_the_session(connect, cluster, proxies, key, tmp_path):
     first, second = proxies
     folder = mount(tmp_path, url=f"http://{HOST}:{next(PORTS)},{first.url}", token=cluster.token)
@@ -92,14 +97,13 @@ def test_a_new_address_gets_the_next_request_and_the_session(connect, cluster, p
 
 def test_files_that_appear_later_are_used(capfd, connect, secure, authority, key, tmp_path):
     client = connect(*secure.nodes, token="", secret_dir=mount(tmp_path))
-    with fails("(?i)^Other.*certificate"):
-        client.put(key, value=1)
+    client.check_distrust(key)
     mount(tmp_path, ca=authority.pem)
     with fails(r"Unauthenticated \[credentials-missing]"):
-        client.put(key, value=1)
+        client.reach(key)
     # The address that the program was given keeps its precedence.
     mount(tmp_path, ca=authority.pem, token=secure.token, url=f"http://{HOST}:{next(PORTS)}")
-    client.put(key, value=1)
+    client.reach(key)
     assert "using the last" not in capfd.readouterr().err
 
 
@@ -113,20 +117,19 @@ def test_damaged_files_keep_the_last_settings(capfd, connect, secure, authority,
         {},
     ]:
         mount(tmp_path, **files)
-        client.put(key, value=1)
+        client.reach(key)
     log = capfd.readouterr().err
     assert [log.count(f"using the last {name}") for name in ("address", "token", "certificate authority")] == [1, 1, 1]
     # The last authority is not trusted beside a new one, not even for a connection that is open.
     mount(tmp_path, ca=other_authority.pem)
-    with fails("(?i)^Other.*certificate"):
-        client.put(key, value=2)
+    client.check_distrust(key)
 
 
 def test_joined_files_keep_all_their_parts(connect, secure, authority, other_authority, key, tmp_path):
     url = f"\ufeffhttps://{HOST}:{next(PORTS)},\r\n\r\n\ufeffhttps://{HOST}:{next(PORTS)}\r\n{secure.nodes[0].url}\r\n"
     ca = f"\ufeff{other_authority.pem}\ufeff{authority.pem}"
-    connect(token="", secret_dir=mount(tmp_path, url=url, token=secure.token, ca=ca)).put(key, value=1)
-    connect(token="", secret_url=url, secret_token=f"\ufeff{secure.token}", secret_ca=ca).put(key, value=1)
+    connect(token="", secret_dir=mount(tmp_path, url=url, token=secure.token, ca=ca)).reach(key)
+    connect(token="", secret_url=url, secret_token=f"\ufeff{secure.token}", secret_ca=ca).reach(key)
     with fails("ca.crt has no certificate in PEM, or a damaged one"):
         connect(token="", secret_dir=mount(tmp_path, url=url, ca=authority.pem + other_authority.pem[:200]))
 
@@ -137,14 +140,13 @@ def test_named_certificates_are_read_again(capfd, connect, secure, authority, ot
     cert.write_text(authority.issue("nobody"))
     folder = mount(tmp_path / "secret", ca=authority.pem, token=secure.token)
     client = connect(*secure.nodes, token="", ca=ca, cert=cert, secret_dir=folder)
-    with fails("(?i)^Other.*certificate"):
-        client.put(key, value=1)
+    client.check_distrust(key)
     ca.write_text(authority.pem)
     with fails("^Unauthenticated"):
-        client.put(key, value=1)
+        client.reach(key)
     for text in renewed, renewed[:-100], "":
         cert.write_text(text)
-        client.put(key, value=1)
+        client.reach(key)
     assert capfd.readouterr().err.count("using the last client certificate") == 1
 
 
@@ -156,25 +158,25 @@ def test_an_encrypted_key_is_explained(
     command = ["openssl", "genrsa", "-aes128", "-passout", "pass:secret", *form]
     file.write_text(authority.pem + subprocess.check_output(command, text=True))
     with fails(f"{file}.*passphrase"):
-        connect(*secure.nodes, ca=authority.file, cert=file).get("a")
+        connect(*secure.nodes, ca=authority.file, cert=file).reach("a", "get")
 
 
 def test_the_variables_of_the_secret_come_last(connect, secure, authority, proxy, key, tmp_path):
     variables = {"secret_url": secure.nodes[0].url, "secret_token": secure.token, "secret_ca": authority.pem}
-    connect(token="", **variables).put(key, value=1)
-    connect(proxy, **variables).put(key, value=1)
-    assert proxy.count("PUT") == 1
-    with fails("(?i)^Other.*certificate"):
-        connect(token="", secret_dir=mount(tmp_path, url=secure.nodes[0].url), **variables).get(key)
+    connect(token="", **variables).reach(key)
+    client = connect(proxy, **variables)
+    client.reach(key)
+    assert proxy.count(client.method) == 1
+    connect(token="", secret_dir=mount(tmp_path, url=secure.nodes[0].url), **variables).check_distrust(key, "get")
     with fails("KVS_SECRET_CA has no certificate"):
         connect(token="", **variables | {"secret_ca": "none"})
 
 
 def test_a_rejected_token_of_a_variable_advises_the_mount(connect, proxy, key, tmp_path):
     client = connect(token="", secret_dir=mount(tmp_path), secret_url=proxy.url, secret_token="outdated")
-    for call in client.get, client.live:
+    for op in "get", "live":
         with fails("^Unauthenticated.*KVS_SECRET_TOKEN.*mount the Secret"):
-            call(key)
+            client.reach(key, op)
     mount(tmp_path, token="outdated")
     with fails("^Unauthenticated(?!.*mount)"):
-        client.get(key)
+        client.reach(key, "get")

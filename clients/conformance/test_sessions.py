@@ -1,6 +1,9 @@
 import threading
 
 from cluster import DEADLINE, Cluster, eventually
+from library import complete_only
+
+pytestmark = complete_only
 
 
 def test_a_node_without_the_write_does_not_answer_and_a_copy_does_not_go_back(connect, proxies, tmp_path):

@@ -1,12 +1,16 @@
 from certificates import Authority
 from cluster import Cluster, eventually
-from library import fails
+from library import complete_only, fails
 from proxy import respond
 
 
-def test_errors_of_access_have_types(connect, cluster, proxy, key):
+def test_missing_credentials_have_their_type_of_error(connect, proxy, key):
     with fails(r"Unauthenticated \[credentials-missing]"):
         connect(proxy, token="").live(key)
+
+
+@complete_only
+def test_a_missing_scope_has_its_type_of_error(connect, cluster, proxy, key):
     with fails(r"Forbidden \[scope-missing]"):
         connect(proxy, token=cluster.new_token(scopes=["read"])["token"]).put(key, value=1)
 
@@ -17,15 +21,16 @@ def test_a_token_file_is_read_again(connect, cluster, proxy, key, tmp_path):
     client = connect(proxy, token="", token_file=file)
     client.live(key)
     file.write_text("")
-    client.put(f"{key}/a", value=1)
+    client.reach(f"{key}/a")
     cluster.write("DELETE", f"/api/tokens/{first['id']}")
     cluster.put(f"{key}/a", 2)
     eventually(lambda: client.copy()["failing"])
     file.write_text(cluster.token[:40])
     with fails(r"Unauthenticated \[token-"):
-        client.get(key)
+        client.reach(key, "get")
     file.write_text(cluster.token)
-    client.put(f"{key}/a", value=3)
+    client.reach(f"{key}/a")
+    cluster.put(f"{key}/a", 3)
     eventually(client.values, {"a": 3})
 
 
@@ -55,12 +60,12 @@ def test_tls_with_a_mounted_secret_and_with_a_client_certificate(connect, tmp_pa
         [node] = cluster.nodes
         (tmp_path / "url").write_text(node.url)
         (tmp_path / "token").write_text(cluster.token)
-        connect(token="", secret_dir=tmp_path).put("shop/a", value=1)
+        connect(token="", secret_dir=tmp_path).reach("shop/a")
+        cluster.put("shop/a", 2)
         client = connect(node, token="", ca=tmp_path / "ca.crt", cert=tmp_path / "app.pem")
         client.live("shop")
-        assert client.values() == {"a": 1}
-        with fails("(?i)^Other.*certificate"):
-            connect(node).put("shop/a", value=2)
+        assert client.values() == {"a": 2}
+        connect(node).check_distrust("shop/a")
 
 
 def test_an_unusable_token_file_and_a_rejected_token_are_logged_once(capfd, connect, cluster, proxy, key, tmp_path):

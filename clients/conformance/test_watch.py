@@ -4,9 +4,11 @@ import re
 import pytest
 
 from cluster import eventually
-from library import fails
+from library import complete_only, fails
 
 CUT_OFF = b'event: cut-off\ndata: {"seconds":9}\n\n'
+
+pytestmark = complete_only
 
 
 def test_a_watch_has_the_changes_after_its_call(client, cluster, key):

@@ -9,9 +9,12 @@ runs:
     - uses: actions/cache@v4
       with:
         path: ~/.cache/kvs
-        key: ${{ inputs.target }}-${{ runner.arch }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', 'rust-toolchain.toml') }}
+        key: ${{ inputs.target }}-${{ runner.arch }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', 'rust-toolchain.toml', 'clients/java/**/pom.xml') }}
     - uses: actions/setup-go@v6
       with: { go-version: stable, cache: false }
+    - if: inputs.target != 'test'
+      uses: actions/setup-java@v5
+      with: { distribution: temurin, java-version: "17" }
     # Many targets install tools with micromamba. `make test` must work without it, and then compiles RocksDB.
     - if: inputs.target != 'test'
       uses: mamba-org/setup-micromamba@v2
@@ -24,6 +27,7 @@ runs:
         TARGET: ${{ inputs.target }}
         ROOT: ${{ inputs.root }}
       run: |
+        export MAVEN_OPTS=-Dmaven.repo.local=$HOME/.cache/kvs/maven
         read -ra command <<<"make $TARGET"
         if [[ $ROOT == true ]]; then
           # The cache is saved without root.
