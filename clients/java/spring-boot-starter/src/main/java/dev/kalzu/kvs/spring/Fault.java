@@ -4,6 +4,7 @@ import dev.kalzu.kvs.InvalidConfigException;
 import java.util.Arrays;
 import java.util.Collections;
 import java.util.Comparator;
+import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.stream.Stream;
@@ -45,10 +46,13 @@ record Fault(String property, String reason) {
         return Stream.iterate(failure, Objects::nonNull, Throwable::getCause).limit(100).filter(type::isInstance).map(type::cast).findFirst();
     }
 
+    /** Names the property as a document does, if that has it. */
+    Optional<Fault> in(Map<String, Object> document) {
+        return Names.find(document, property).map(name -> new Fault(name, reason));
+    }
+
     InvalidConfigException toException() {
-        // Below this segment, the keys of a map can be secrets too.
-        String path = property.replace("]", "").replaceAll("[.\\[]", "/").replaceFirst("(?s)(^|/)secrets/.*", "$1secrets/*");
-        return new InvalidConfigException(path, reason);
+        return new InvalidConfigException(Names.path(property), reason);
     }
 
     /** Names the class and the place of an exception, whose message may quote any value. */

@@ -13,6 +13,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.stream.Collectors;
 import org.springframework.context.ApplicationEventPublisher;
+import org.springframework.core.env.PropertySources;
 
 /** The locations of one application. It accepts or refuses their changes, and passes the accepted ones on. */
 final class Imports {
@@ -24,8 +25,9 @@ final class Imports {
     private final List<Location> locations = new CopyOnWriteArrayList<>();
     // The lock of this object guards all writes, and those to the locations.
     private volatile Map<PropertiesType, Object> liveValues = Map.of();
-    // This is null until the types are known.
+    // These are null until the types are known.
     private volatile Checks checks;
+    private volatile PropertySources sources;
     // This is null while the context creates its beans, which must all get the same values.
     private ApplicationEventPublisher events;
 
@@ -46,19 +48,21 @@ final class Imports {
     }
 
     /** Chooses the values that the beans are created with: for each location, those of the store, or else its fallback. */
-    void start(Checks typeChecks) {
+    void start(Checks typeChecks, PropertySources allSources) {
+        sources = allSources;
         checks = typeChecks;
         var order = new ArrayList<>(locations);
         if (order.size() > 1) {
             // Otherwise one invalid location would make all others seem invalid.
             checks.findFault(accepted()).ifPresent(fault -> {
-                order.sort(Comparator.comparing(location -> !location.accepted().containsKey(fault.property())));
+                order.sort(Comparator.comparing(location -> fault.in(location.bound.get()).isEmpty()));
                 order.forEach(Location::assumeFallback);
             });
         }
-        order.forEach(location -> location.bound.validateWith(document -> accept(location, Location.flatten(document))));
+        order.forEach(location -> location.bound.validateWith(document -> accept(location, document)));
         synchronized (this) {
             locations.forEach(Location::logStart);
+            locations.forEach(location -> location.logOverridden(location.accepted().keySet(), sources));
             locations.forEach(Location::show);
         }
     }
@@ -84,6 +88,10 @@ final class Imports {
                 .filter(property -> property.getValue().equals(value)).map(Map.Entry::getKey).findFirst();
     }
 
+    Fault asStored(Fault fault) {
+        return locations.stream().flatMap(location -> fault.in(location.bound.get()).stream()).findFirst().orElse(fault);
+    }
+
     void failStart(Fault fault) {
         for (Location location : locations) {
             if (checks == null) {
@@ -99,13 +107,14 @@ final class Imports {
     }
 
     /** Accepts in the same step as it checks, so that no two locations are each checked with the other's old values. */
-    private synchronized void accept(Location location, Map<String, Object> properties) {
+    private synchronized void accept(Location location, Map<String, Object> document) {
+        Map<String, Object> properties = Names.flatten(document);
         Map<String, Map<String, Object>> candidate = accepted();
         candidate.put(location.getName(), properties);
         Optional<Fault> fault = checks.findFault(candidate);
         if (fault.isPresent()) {
             location.noteRefusal(properties);
-            throw fault.get().toException();
+            throw fault.get().in(document).orElse(fault.get()).toException();
         }
         location.accept(properties);
     }
@@ -139,6 +148,7 @@ final class Imports {
             }
             var values = new HashMap<>(liveValues);
             values.replaceAll((type, old) -> checks.create(type, accepted()));
+            locations.forEach(location -> location.logOverridden(location.pendingNames(), sources));
             locations.forEach(Location::show);
             liveValues = values;
         }

@@ -48,7 +48,7 @@ final class KvsListener implements ApplicationListener<SpringApplicationEvent>, 
             // This precedes the runners, which may never end.
             imports.locations().forEach(location -> location.bound.reportStart());
         } else if (event instanceof ApplicationFailedEvent failed) {
-            Fault.behind(failed.getException(), imports).filter(fault -> !imports.locations().isEmpty()).ifPresent(fault -> {
+            Fault.behind(failed.getException(), imports).filter(fault -> !imports.locations().isEmpty()).map(imports::asStored).ifPresent(fault -> {
                 imports.failStart(fault);
                 // The failure analyzer prints this instead of the value.
                 failed.getException().addSuppressed(fault.toException());

@@ -1,6 +1,7 @@
 package dev.kalzu.kvs.spring;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
+import static java.util.stream.Collectors.groupingBy;
 
 import dev.kalzu.kvs.Bound;
 import dev.kalzu.kvs.InvalidConfigException;
@@ -10,7 +11,6 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
 import java.util.Arrays;
-import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
@@ -19,7 +19,9 @@ import java.util.TreeMap;
 import java.util.TreeSet;
 import org.apache.commons.logging.Log;
 import org.apache.commons.logging.LogFactory;
+import org.springframework.boot.env.OriginTrackedMapPropertySource;
 import org.springframework.core.env.EnumerablePropertySource;
+import org.springframework.core.env.PropertySources;
 import org.springframework.util.DigestUtils;
 
 /**
@@ -53,31 +55,12 @@ final class Location extends EnumerablePropertySource<Source> {
         }
         bound = (resource.cacheFile == null ? builder : builder.cacheFile(resource.cacheFile)).start();
         refusalFile = resource.cacheFile == null ? null : Path.of(resource.cacheFile + ".refused");
-        accepted = flatten(bound.get());
+        accepted = Names.flatten(bound.get());
         startsWithFallback = wasRefused(accepted);
         if (startsWithFallback) {
             assumeFallback();
         }
         shown = accepted;
-    }
-
-    /** Names the values as Boot does those of a YAML file. */
-    static Map<String, Object> flatten(Map<String, Object> document) {
-        var properties = new LinkedHashMap<String, Object>();
-        flatten("", document, properties);
-        return properties;
-    }
-
-    private static void flatten(String name, Object value, Map<String, Object> properties) {
-        if (value instanceof Map<?, ?> members) {
-            members.forEach((key, member) -> flatten(name + (name.isEmpty() || key.toString().startsWith("[") ? "" : ".") + key, member, properties));
-        } else if (value instanceof List<?> items && !items.isEmpty()) {
-            for (int index = 0; index < items.size(); index++) {
-                flatten(name + "[" + index + "]", items.get(index), properties);
-            }
-        } else {
-            properties.put(name, value == null || value instanceof List ? "" : value instanceof byte[] ? value : value.toString());
-        }
     }
 
     @Override
@@ -99,7 +82,7 @@ final class Location extends EnumerablePropertySource<Source> {
     }
 
     void assumeFallback() {
-        bound.fallback().map(Location::flatten).ifPresent(this::accept);
+        bound.fallback().map(Names::flatten).ifPresent(this::accept);
     }
 
     /** Returns the names whose accepted values the environment does not have yet. */
@@ -122,7 +105,7 @@ final class Location extends EnumerablePropertySource<Source> {
     void refuseIfUnusable() {
         Map<String, Object> properties = unusable;
         Map<String, Object> document = bound.get();
-        if (properties != null && hash(properties).equals(hash(flatten(document)))) {
+        if (properties != null && hash(properties).equals(hash(Names.flatten(document)))) {
             bound.refuse(document);
         }
     }
@@ -139,6 +122,20 @@ final class Location extends EnumerablePropertySource<Source> {
             LOG.warn("Spring has evaluated conditions and set up logging with other values of " + name + " than those that the application"
                     + " starts with; restart it if that matters");
         }
+    }
+
+    /** Warns of those among some properties that a local file overrides, since Boot also loads files that nobody has named. */
+    void logOverridden(Set<String> names, PropertySources sources) {
+        Map<String, List<String>> stored = accepted.keySet().stream().collect(groupingBy(Names::unit));
+        var units = new TreeSet<>(names.stream().map(Names::unit).filter(stored::containsKey).toList());
+        sources.stream().takeWhile(other -> !other.getName().equals(name)).filter(OriginTrackedMapPropertySource.class::isInstance).forEach(file ->
+                Arrays.stream(((OriginTrackedMapPropertySource) file).getPropertyNames()).collect(groupingBy(Names::unit)).forEach((unit, local) -> {
+                    if (units.remove(unit) && !local.stream().map(each -> String.valueOf(file.getProperty(each))).toList()
+                            .equals(stored.get(unit).stream().map(accepted::get).toList())) {
+                        LOG.warn("the property \"" + Names.path(stored.get(unit).get(0)).replace('/', '.') + "\" of " + name
+                                + " has no effect, since a local file has another value: " + file.getName());
+                    }
+                }));
     }
 
     void noteRefusal(Map<String, Object> properties) {

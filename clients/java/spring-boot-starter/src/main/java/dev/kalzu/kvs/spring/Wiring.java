@@ -7,18 +7,16 @@ import java.util.function.Supplier;
 import org.springframework.aop.scope.ScopedProxyUtils;
 import org.springframework.beans.factory.annotation.Qualifier;
 import org.springframework.beans.factory.config.BeanDefinition;
-import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.beans.factory.support.AutowireCandidateQualifier;
 import org.springframework.beans.factory.support.BeanDefinitionRegistry;
 import org.springframework.beans.factory.support.RootBeanDefinition;
-import org.springframework.boot.context.properties.ConfigurationPropertiesBinding;
-import org.springframework.boot.context.properties.EnableConfigurationProperties;
 import org.springframework.context.ApplicationListener;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.event.ApplicationContextEvent;
 import org.springframework.context.event.ContextClosedEvent;
 import org.springframework.context.event.ContextRefreshedEvent;
+import org.springframework.context.support.AbstractApplicationContext;
 import org.springframework.core.ResolvableType;
 import org.springframework.util.ClassUtils;
 import org.springframework.util.function.SingletonSupplier;
@@ -57,16 +55,9 @@ final class Wiring implements ApplicationListener<ApplicationContextEvent> {
         if (imports.locations().isEmpty()) {
             return;
         }
-        // Spring creates a post-processor before all ordinary beans, but late enough for the converters to get their dependencies.
-        define("kvsValidation", BeanPostProcessor.class, () -> {
-            imports.start(checks.get());
-            return new BeanPostProcessor() {};
-        });
-        // Spring would warn that these are created so early.
-        names.stream()
-                .filter(name -> name.equals(EnableConfigurationProperties.VALIDATOR_BEAN_NAME)
-                        || beans.findAnnotationOnBean(name, ConfigurationPropertiesBinding.class, false) != null)
-                .forEach(name -> beans.getBeanDefinition(name).setRole(BeanDefinition.ROLE_INFRASTRUCTURE));
+        // Spring adds this bean after the post-processors and the messages, which converters and validators may need, and before ordinary beans.
+        beans.addSingletonCallback(AbstractApplicationContext.APPLICATION_EVENT_MULTICASTER_BEAN_NAME,
+                multicaster -> imports.start(checks.get(), context.getEnvironment().getPropertySources()));
         if (imports.locations().get(0).getSource() instanceof FakeStore store) {
             define("kvsFakeStore", FakeStore.class, () -> store);
         }

@@ -99,6 +99,20 @@ class ChangeTest {
     }
 
     @Test
+    void theKeyApplicationLiesBeneathTheOthersAndChangesWithThem() {
+        try (var app = new Application(Plain.class, "kvs:app", "app/secrets/code=a")) {
+            app.store().put("app/application", Map.of("shop", Map.of("cart-limit", 1, "offer", "${secrets.code}", "hosts", List.of("a", "b"))));
+            assertEquals(new Shop(1, "a", List.of("a", "b"), null), app.live(Shop.class));
+            assertEquals("1", app.property("application.shop.cart-limit"));
+            app.store().update(Map.of("app/application/shop/cart-limit", SECRET, "app/secrets/code", "b"));
+            assertTrue(app.error("app").contains("field \"application.shop.cart-limit\""), app.error("app"));
+            assertEquals("a", app.property("secrets.code"));
+            app.store().put("app/shop", Map.of("cartLimit", 2, "hosts", List.of("c")));
+            assertEquals(new Shop(2, "b", List.of("c"), null), app.live(Shop.class));
+        }
+    }
+
+    @Test
     void variablesTakePrecedenceAndPlaceholdersFollow() {
         String[] settings = {"app/shop/cart-limit=" + SECRET, "app/secrets/code=a", "SHOP_CARTLIMIT=7", "SHOP=other", "shop.offer=code ${secrets.code}"};
         try (var app = new Application(Plain.class, "kvs:app", settings)) {

@@ -20,6 +20,7 @@ import org.springframework.beans.factory.BeanCreationException;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.beans.factory.annotation.Qualifier;
 import org.springframework.beans.factory.annotation.Value;
+import org.springframework.beans.factory.config.BeanDefinition;
 import org.springframework.boot.autoconfigure.task.TaskExecutionProperties;
 import org.springframework.boot.context.properties.ConfigurationProperties;
 import org.springframework.boot.context.properties.ConfigurationPropertiesBinding;
@@ -27,6 +28,7 @@ import org.springframework.boot.context.properties.EnableConfigurationProperties
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.context.annotation.Import;
+import org.springframework.context.annotation.Role;
 import org.springframework.core.convert.converter.Converter;
 import org.springframework.core.env.Environment;
 import org.springframework.validation.Errors;
@@ -172,6 +174,7 @@ class RefusalTest {
         }
 
         @Bean
+        @Role(BeanDefinition.ROLE_INFRASTRUCTURE) // Boot itself creates this bean early, and would warn of that.
         static Validator configurationPropertiesValidator() {
             return Validator.forType(Shop.class, (shop, errors) -> {
                 if (shop.cartLimit() == 13) {
@@ -223,6 +226,7 @@ class RefusalTest {
             new Case("range/from", 5, "\"range.from\": violates the constraint Order"),
             new Case("range/step", SECRET, "\"range.step\": is unknown"),
             new Case("secrets/users/" + SECRET, "admin", "\"secrets.*\": cannot be converted to Integer"),
+            new Case("application/secrets/users/" + SECRET, "admin", "\"application.secrets.*\": cannot be converted to Integer"),
             new Case("pools/main/size", SECRET, "\"pools.main.size\": cannot be converted to int"),
             new Case("pools/main/size", 11, "\"pools.main.size\": violates the constraint Max"),
             new Case("pools/main/size", -1, "\"pools.main.size\": is refused with IllegalArgumentException at"),

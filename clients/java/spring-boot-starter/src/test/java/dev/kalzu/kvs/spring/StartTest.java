@@ -3,16 +3,20 @@ package dev.kalzu.kvs.spring;
 import static dev.kalzu.kvs.spring.Output.SECRET;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertLinesMatch;
 import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import jakarta.validation.Valid;
+import jakarta.validation.constraints.Max;
 import java.io.IOException;
 import java.io.PrintWriter;
 import java.io.StringWriter;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
+import java.util.Locale;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.RegisterExtension;
 import org.junit.jupiter.api.io.TempDir;
@@ -21,9 +25,12 @@ import org.springframework.boot.ApplicationRunner;
 import org.springframework.boot.context.properties.ConfigurationProperties;
 import org.springframework.boot.context.properties.EnableConfigurationProperties;
 import org.springframework.boot.context.properties.bind.Binder;
+import org.springframework.context.ApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.core.env.Environment;
 import org.springframework.core.env.MapPropertySource;
+import org.springframework.validation.Validator;
+import org.springframework.validation.annotation.Validated;
 
 /** Starts that fail or fall back. */
 class StartTest {
@@ -33,7 +40,21 @@ class StartTest {
     @ConfigurationProperties("shop")
     record Shop(int cartLimit) {}
 
+    record Http(@Max(10) int maxRetries) {}
+
+    @Validated
+    @ConfigurationProperties("orders")
+    record Orders(@Valid Http http) {}
+
     @EnableConfigurationProperties(Shop.class)
+    static class WithMessages {
+        @Bean
+        static Validator configurationPropertiesValidator(ApplicationContext context) {
+            return Validator.forType(Shop.class, (shop, errors) -> assertEquals("text", context.getMessage("code", null, "text", Locale.ROOT)));
+        }
+    }
+
+    @EnableConfigurationProperties({Shop.class, Orders.class})
     static class Configuration {
         @Bean
         ApplicationRunner runner(Environment environment) {
@@ -68,6 +89,38 @@ class StartTest {
     @Test
     void theInvalidOneOfSeveralLocationsIsNamed() {
         fail("key \"app\", field \"shop.cart-limit\"", "kvs:first,kvs:app,kvs:last", "first/a=1", "app/shop/cart-limit=" + SECRET, "last/a=1");
+    }
+
+    @Test
+    void aViolatedConstraintIsNamedAsItsLocationSpellsIt() {
+        fail("key \"app\", field \"orders.http.max-retries\": violates the constraint Max", "kvs:first,kvs:app,kvs:last", "first/a=1",
+                "app/orders/http/max-retries=11", "last/a=1");
+    }
+
+    @Test
+    void aValidatorCanUseTheMessagesOfTheContext() {
+        try (var app = new Application(WithMessages.class, "kvs:app", "app/shop/cart-limit=1")) {
+            assertNull(app.error("app"));
+        }
+    }
+
+    @Test
+    void aFaultBelowApplicationNamesThatKey() {
+        fail("field \"application.shop.cart-limit\"", "kvs:app", "app/application/shop/cart-limit=" + SECRET);
+        fail("application/own/number: cannot be converted", "kvs:app", "app/application/own/number=" + SECRET);
+    }
+
+    @Test
+    void aFileThatOverridesTheStoreIsNamed(@TempDir Path folder) throws IOException {
+        Files.writeString(folder.resolve("application.properties"), "spring.config.import=kvs:app\nlower=file");
+        Files.writeString(folder.resolve("application-prod.properties"), "maxBody=" + SECRET + "\nsame=1");
+        String[] settings = {"spring.config.location=" + folder.toUri(), "spring.profiles.active=prod", "app/application/max-body=1", "app/same=1",
+            "app/lower=1", "app/variable=1", "VARIABLE=2"};
+        try (var app = new Application(Configuration.class, "", settings)) {
+            app.store().put("app/same", SECRET);
+            assertLinesMatch(List.of(".*\"max-body\".*application-prod.properties.*", ".*\"same\".*application-prod.properties.*"),
+                    output.text().lines().filter(line -> line.contains("WARN")).toList());
+        }
     }
 
     @Test
