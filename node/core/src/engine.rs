@@ -249,6 +249,8 @@ impl Engine {
         self.last_step_at = now.uptime;
         self.tracker.limit_purging(now.time.after(self.config.max_clock_drift));
         if !self.stopped {
+            // Before the input, since `now` does not yet reflect a clock that this input brings.
+            self.note_clock_comparison();
             self.note_changes(now, host);
             let written = self.write_page(host);
             let done = written
@@ -372,7 +374,6 @@ impl Engine {
             return Ok(());
         }
         self.note_changes(now, host);
-        self.note_clock_comparison();
         self.advance_stage(now, random, host)?;
         self.advance_sites(now, random, host)?;
         self.send_hellos(now, host);

@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use futures_util::future::poll_immediate;
 use kvs_core::audit::Subject;
 use kvs_runtime::database::Database;
 use kvs_storage::pool::{Lease, Pool};
@@ -123,6 +124,10 @@ impl Room {
     }
 
     async fn attempt<F: Future>(&self, mut building: Pin<&mut F>) -> F::Output {
+        // A list from the cache is built at once, and needs no timer.
+        if let Some(built) = poll_immediate(building.as_mut()).await {
+            return built;
+        }
         if self.seats.is_some() {
             if let Ok(built) = Box::pin(timeout(SEAT_TIME, building.as_mut())).await {
                 return built;

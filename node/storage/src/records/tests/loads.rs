@@ -75,6 +75,7 @@ fn check_page(view: &View<'_>, topic: &Prefix, from: &ChangesCursor, page: &Load
 }
 
 #[derive(Clone, Debug)]
+#[expect(clippy::large_enum_variant, reason = "a test has few steps")]
 enum Step {
     Write(Write),
     /// Another node has written a key at the same instant as the last write, or long before.
