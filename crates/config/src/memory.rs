@@ -9,7 +9,7 @@ const LEAF_BYTES: u64 = 22;
 const PROGRAM_BYTES: u64 = 24 * MIB;
 /// What the program and a few large requests need, together with a command such as `kvs export` in the same container.
 const RESERVED_BYTES: u64 = 128 * MIB;
-/// The least `block_cache` that holds 100,000 small values. A read that misses the cache takes three times as long.
+/// The least `block_cache` that holds 100,000 small values. Reads that miss the cache are much slower.
 const USEFUL_CACHE_BYTES: u64 = 89 * MIB;
 /// The leaves of the smaller digest tree.
 const FEW_LEAVES: u32 = 65_536;

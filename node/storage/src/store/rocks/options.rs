@@ -48,7 +48,7 @@ impl RocksOptions {
     }
 
     /// The part of `block_cache` for RocksDB's blocks: half of it, which a large store needs. A cache below the default size
-    /// gives up its blocks first, since a read of a cached row is twice as fast as one of a cached block.
+    /// gives up its blocks first, since a cached row is read without searching an index and a block.
     pub(super) fn blocks(&self) -> usize {
         self.caches().saturating_sub(USUAL_ROW_CACHE).max(LEAST_BLOCKS).min(self.block_cache / 2)
     }
