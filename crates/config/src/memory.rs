@@ -9,8 +9,6 @@ const LEAF_BYTES: u64 = 22;
 const PROGRAM_BYTES: u64 = 24 * MIB;
 /// What the program and a few large requests need, together with a command such as `kvs export` in the same container.
 const RESERVED_BYTES: u64 = 128 * MIB;
-/// The least `block_cache` that holds 100,000 small values. Reads that miss the cache are much slower.
-const USEFUL_CACHE_BYTES: u64 = 89 * MIB;
 /// The leaves of the smaller digest tree.
 const FEW_LEAVES: u32 = 65_536;
 
@@ -33,8 +31,8 @@ impl Settings {
 impl Effective {
     /// Lowers the defaults of `block_cache`, `write_buffer` and `queue_size` in equal proportion, so that all three and the
     /// digest tree take three fifths of what `limit` leaves beyond a reserve of 128 MiB. The rest is for what grows with them
-    /// and with the store: indexes, compactions and the allocator's gaps. A cache that would be too small for the keys of an
-    /// ordinary store takes seven tenths instead of its proportion. Where memory is scarce, the default digest tree is the small one.
+    /// and with the store: indexes, compactions and the allocator's gaps. With a larger cache, large uploads get a node of
+    /// 256 MiB killed. Where memory is scarce, the default digest tree is the small one.
     ///
     /// No default grows with the limit, which in Kubernetes is often far above the memory that is reserved for a pod.
     pub fn fit_to_memory(&mut self, limit: u64) {
@@ -47,11 +45,10 @@ impl Effective {
         }
         let spare = limit.saturating_sub(RESERVED_BYTES);
         let mut room = (spare / 5 * 3).saturating_sub(settings.digest_bytes());
-        let useful_cache = mebibytes((spare / 10 * 7).min(USEFUL_CACHE_BYTES));
         let usual = Settings::default();
         // Each with its default, and the least that it gets.
         let sizes = [
-            (&mut settings.block_cache, usual.block_cache, useful_cache.max(Size::mib(8))),
+            (&mut settings.block_cache, usual.block_cache, Size::mib(8)),
             (&mut settings.write_buffer, usual.write_buffer, Size::mib(4)),
             (&mut settings.queue_size, usual.queue_size, settings.limits.batch_size),
         ];

@@ -13,7 +13,7 @@ fn fitted(file: &str, limit: u64) -> [u64; 3] {
 #[test]
 fn defaults_shrink_with_the_limit_and_never_grow() {
     assert_eq!(fitted("", 0), [8, 4, 16]);
-    assert_eq!(fitted("", 256), [89, 21, 16]);
+    assert_eq!(fitted("", 256), [43, 21, 16]);
     assert_eq!(fitted("", 512), [130, 65, 32]);
     assert_eq!(fitted("", 1_024), [256, 128, 64]);
     assert_eq!(fitted("", u64::MAX >> 20), [256, 128, 64]);
@@ -24,7 +24,7 @@ fn a_setting_keeps_its_value_and_leaves_less_for_the_others() {
     assert_eq!(fitted("block_cache: 256MiB", 256), [256, 4, 16]);
     assert_eq!(fitted("block_cache: 1GiB", 1_536), [1_024, 128, 64]);
     assert_eq!(fitted("block_cache: 10MiB", 256), [10, 43, 21]);
-    assert_eq!(fitted("limits: {batch_size: 48MiB}", 256), [89, 21, 48]);
+    assert_eq!(fitted("limits: {batch_size: 48MiB}", 256), [43, 21, 48]);
     assert_eq!(fitted("block_cache: 1GiB\nwrite_buffer: 1GiB\nqueue_size: 1GiB", 256), [1_024; 3]);
 }
 
