@@ -46,6 +46,20 @@ groups:
       summary: A KVS node is unreachable.
       description: "No peer reaches {{ $labels.name }} ({{ $labels.peer }}). The other nodes keep serving, but deployments that wait for all nodes fail. See `kvs cluster status`. If the node is lost for good, remove it with `kvs cluster remove`, or on Kubernetes with spec.forget."
       runbook_url: docs/repair/alerts.md#kvsnodedown
+  - alert: KvsClusterDown
+    # KvsNodeDown needs a node that reports the others. Here, a target counts as a node if it has served within a day, or
+    # while this alert lasts. A deleted or hibernated cluster has no targets, and an edge may be offline.
+    expr: |-
+      max by (namespace, job, pod) (up)
+      and on (namespace, job, pod) (max_over_time(kvs_mode{mode!="syncing"}[1d]) == 1 or ALERTS{alertname="KvsClusterDown"})
+      unless on (namespace, job) kvs_mode{mode!="syncing"} == 1
+      unless on (namespace, job) max_over_time(kvs_edge_failing[1d])
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: No node of a cluster is serving.
+      description: "{{ $labels.pod }} and all other nodes of {{ $labels.job }} are unreachable for Prometheus, or lack their data."
+      runbook_url: docs/repair/alerts.md#kvsclusterdown
   - alert: KvsNoFigures
     expr: absent_over_time(kvs_mode[5m])
     for: 5m

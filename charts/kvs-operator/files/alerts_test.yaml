@@ -467,3 +467,41 @@ tests:
         summary: The writes of another site arrive late.
         description: "Writes of sin from the last 15m 0s may be missing here. See `kvs cluster status`."
         runbook_url: docs/repair/alerts.md#kvssitelagging
+# Only `crashed` and `emptied` are down. The others have a node left, were deleted, are an edge, or have never served.
+- interval: 1m
+  input_series:
+  - {series: 'up{job="crashed", pod="db-0"}', values: 1x4 0x1500}
+  - {series: 'kvs_mode{job="crashed", pod="db-0", mode="normal"}', values: 1x4 stale}
+  - {series: 'up{job="emptied", pod="db-0"}', values: 1x20 stale}
+  - {series: 'kvs_mode{job="emptied", pod="db-0", mode="normal"}', values: 1x4 0x15 stale}
+  - {series: 'kvs_mode{job="emptied", pod="db-0", mode="syncing"}', values: 0x4 1x15 stale}
+  - {series: 'up{job="degraded", pod="db-0"}', values: 1x4 0x15 stale}
+  - {series: 'kvs_mode{job="degraded", pod="db-0", mode="normal"}', values: 1x4 stale}
+  - {series: 'up{job="degraded", pod="db-1"}', values: 1x20 stale}
+  - {series: 'kvs_mode{job="degraded", pod="db-1", mode="read_only"}', values: 1x20 stale}
+  - {series: 'up{job="deleted", pod="db-0"}', values: 1x4 stale}
+  - {series: 'kvs_mode{job="deleted", pod="db-0", mode="normal"}', values: 1x4 stale}
+  - {series: 'up{job="deleted", pod="another-program"}', values: 1x1500}
+  - {series: 'up{job="edge", pod="db-0"}', values: 1x4 0x1500}
+  - {series: 'kvs_mode{job="edge", pod="db-0", mode="normal"}', values: 1x4 stale}
+  - {series: 'kvs_edge_failing{job="edge", pod="db-0"}', values: 0x4 stale}
+  - {series: 'up{job="new", pod="db-0"}', values: 1x20 stale}
+  - {series: 'kvs_mode{job="new", pod="db-0", mode="normal"}', values: 0x20 stale}
+  - {series: 'kvs_mode{job="new", pod="db-0", mode="syncing"}', values: 1x20 stale}
+  alert_rule_test:
+  - {eval_time: 9m, alertname: KvsClusterDown}
+  - eval_time: 10m
+    alertname: KvsClusterDown
+    exp_alerts:
+    - &crashed
+      exp_labels: {severity: critical, job: crashed, pod: db-0}
+      exp_annotations:
+        summary: No node of a cluster is serving.
+        description: db-0 and all other nodes of crashed are unreachable for Prometheus, or lack their data.
+        runbook_url: docs/repair/alerts.md#kvsclusterdown
+    - exp_labels: {severity: critical, job: emptied, pod: db-0}
+      exp_annotations:
+        summary: No node of a cluster is serving.
+        description: db-0 and all other nodes of emptied are unreachable for Prometheus, or lack their data.
+        runbook_url: docs/repair/alerts.md#kvsclusterdown
+  - {eval_time: 25h, alertname: KvsClusterDown, exp_alerts: [*crashed]}
