@@ -21,12 +21,12 @@ func IfMatch(uuid string) Option { return func(o *writeOptions) { o.IfMatch = `"
 // IfAbsent requires that the key has no value. Like [IfMatch], it is no lock.
 func IfAbsent() Option { return func(o *writeOptions) { o.IfNoneMatch = "*" } }
 
-// Acks waits until so many nodes have the write on disk: a number, "majority" or "all".
+// Acks waits until the given number of nodes have the write on disk: a number, "majority" or "all".
 func Acks[T int | string](nodes T) Option {
 	return func(o *writeOptions) { o.copies.Set("acks", fmt.Sprint(nodes)) }
 }
 
-// Sites waits until so many sites have the write on disk.
+// Sites waits until the given number of sites have the write on disk.
 func Sites(count int) Option {
 	return func(o *writeOptions) { o.copies.Set("sites", strconv.Itoa(count)) }
 }

@@ -8,9 +8,9 @@ export interface CallOptions {
 }
 
 export interface Copies extends CallOptions {
-  /** Waits until so many nodes have the write on disk. */
+  /** Waits until the given number of nodes have the write on disk. */
   acks?: number | "majority" | "all";
-  /** Waits until so many sites have the write on disk. */
+  /** Waits until the given number of sites have the write on disk. */
   sites?: number;
 }
 

@@ -162,16 +162,16 @@ impl Client {
         })
     }
 
-    /// The same client, whose writes of keys and accounts succeed once they are on the disks of so many nodes: a number,
-    /// `majority` or `all`. If there are fewer in time, the write fails with [`ClientError::UnexpectedAnswer`] and status 202, although it
-    /// stands.
+    /// The same client, whose writes of keys and accounts succeed once the given number of nodes have them on disk.
+    /// `acks` is a number, `majority` or `all`. If too few nodes confirm a write in time, it fails with
+    /// [`ClientError::UnexpectedAnswer`] and status 202, although it stays in effect.
     #[must_use]
     pub fn with_acks(&self, acks: &str) -> Self {
         Self { acks: Some(acks.into()), ..self.clone() }
     }
 
-    /// As [`Client::with_acks`], for a disk at each of so many sites. The site of the node and those with a direct link
-    /// to it count.
+    /// As [`Client::with_acks`], but the given number of sites must have each write on disk. The node's own site and
+    /// the sites with a direct link to it count.
     #[must_use]
     pub fn with_sites(&self, sites: u8) -> Self {
         Self { sites: Some(sites), ..self.clone() }

@@ -9,7 +9,7 @@ pub trait Target: Clone + Send + Sync + 'static {
     /// A connection to it.
     type Connection: Connection;
 
-    /// Its name in errors.
+    /// Returns the name that error messages use for the server.
     fn name(&self) -> &'static str;
 
     /// Opens a connection; `number` counts them from 0.

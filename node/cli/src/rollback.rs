@@ -31,9 +31,9 @@ const MISDATING: [ProblemCode; 2] = [ProblemCode::ClockJumped, ProblemCode::Time
 /// versions, with their types, flags and expiries, so you can also roll back a rollback. If it is interrupted, run the
 /// command that it printed.
 ///
-/// It skips and lists keys that are written in the meantime, keys whose past the node does not know, and keys that you
-/// may not change. Keys that you may not read are skipped without being listed. The exit code is 1 if it skips any key
-/// within your scopes.
+/// The command skips and lists keys that are written in the meantime, keys whose past the node does not know, and keys
+/// that you may not change. Keys that you may not read are skipped without being listed. The exit code is 1 if it skips
+/// any key within your scopes.
 ///
 /// A rollback to a deployment is itself a deployment: it writes all changes or none, and has the exit codes of `kvs
 /// apply`. The next apply overwrites it, unless you add --hold.

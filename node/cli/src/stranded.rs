@@ -45,7 +45,8 @@ enum Target {
 #[derive(Default)]
 struct Site {
     staying: Vec<SocketAddr>,
-    /// It is empty for members of other sites, and for those that this node has not met since its start.
+    /// The addresses of the members to remove. No address is known for members of other sites, or for members that this
+    /// node has not met since its start.
     removed: Vec<SocketAddr>,
 }
 

@@ -30,11 +30,11 @@ pub enum Document<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Mark {
-    /// It has this fact more often than the good one, which has it so many times.
+    /// The bad document has this fact more often than the good one. The number is the count in the good document.
     More(Digest, u32),
-    /// It has this fact less often.
+    /// The bad document has this fact less often than the good one. The number is the count in the good document.
     Fewer(Digest, u32),
-    /// It has these two values of a list in this order, and the good one in the other.
+    /// The bad document has these two values of a list in this order, and the good one has them in reverse order.
     Before(Digest, Digest),
 }
 

@@ -77,7 +77,8 @@ pub struct Mirror<H> {
     sent_up_to: [Timestamp; 2],
     /// `None` until the hub has accepted a report, and after each interruption.
     reported: Option<Reported>,
-    /// It outlasts interruptions, since the hub drops its copy if a report has only the stamp of another one.
+    /// The profile that the hub is known to have. It is kept across interruptions, since the hub drops its copy if a
+    /// report has only the stamp of a different profile.
     profile_at_hub: Option<Profile>,
     /// A fault right after the hub has accepted a report. Unlike an interruption, it belongs into the next one.
     lasting_fault: Option<Fault>,

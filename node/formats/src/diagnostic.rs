@@ -22,7 +22,8 @@ pub enum Audience {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Diagnostic {
     pub place: Box<Place>,
-    /// It quotes no value and names no flag. It can end with advice that is the same for everyone.
+    /// The description of the problem, which quotes no value and names no flag. It can end with advice that is the same
+    /// for every audience.
     pub cause: String,
     /// The offending text of the file.
     pub value: Option<String>,

@@ -12,8 +12,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 const HOUR: u64 = 3_600_000;
 
-/// It follows the key `cart` of a prefix until it is dropped, and refuses the value `"bad"` or none. It claims to be an hour older
-/// than it is.
+/// An application that follows the key `cart` of a prefix until it is dropped, and refuses the value `"bad"` or a
+/// missing key. It reports an uptime that is an hour longer than its real one.
 pub(crate) struct Application(
     #[expect(dead_code, reason = "it ends the task")] AbortOnDropHandle<()>,
 );

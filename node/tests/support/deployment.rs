@@ -45,8 +45,8 @@ impl Role {
 /// Changes the home of each node before its first start, in the order of [`Deployment::nodes`].
 type Equip<'a> = &'a mut dyn FnMut(Home) -> Home;
 
-/// Its checks return errors instead of panicking. So it prints the logs of its nodes whenever it is dropped, unless it
-/// has [passed](Self::pass).
+/// The running nodes of a test. Checks return errors instead of panicking, so the deployment prints the logs of its
+/// nodes whenever it is dropped, unless it has [passed](Self::pass).
 #[derive(Debug, Default)]
 pub(crate) struct Deployment {
     pub(crate) nodes: Vec<Node>,

@@ -60,7 +60,8 @@ impl Default for Copies {
 }
 
 impl Copies {
-    /// It includes the 10 seconds in which a node has to prove that its batches are whole.
+    /// How long the subscriber may take to load the keys of a `KvsConfigMap`. This includes the 10 seconds in which a
+    /// node has to prove that its batches are whole.
     pub(super) const LOAD_TIMEOUT: Duration = Duration::from_secs(30);
 
     /// What has become of the last values of a `KvsConfigMap`; `None` if it is not followed.
@@ -134,7 +135,8 @@ impl Copies {
 
     /// The keys that the subscriber has. New ones are read first, since a stream cannot stop at the size of an object.
     ///
-    /// It does not wait for their load, which could then begin for only a few `KvsConfigMap`s at a time.
+    /// This method does not wait for the subscriber to load new keys, since loads could then begin for only a few
+    /// `KvsConfigMap`s at a time.
     pub(super) async fn current(
         &self,
         client: &Client,

@@ -14,9 +14,9 @@ from ._values import Blob
 
 class Copies(TypedDict, total=False):
     acks: int | Literal["majority", "all"]
-    """Waits until so many nodes have the write on disk."""
+    """Waits until the given number of nodes have the write on disk."""
     sites: int
-    """Waits until so many sites have the write on disk."""
+    """Waits until the given number of sites have the write on disk."""
 
 
 class WriteOptions(Copies, total=False):

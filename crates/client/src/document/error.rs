@@ -15,7 +15,7 @@ const DISTINCTIVE_LENGTH: usize = 4;
 #[derive(Clone, Debug)]
 pub struct DecodeError {
     path: Vec<String>,
-    /// Those names of the path that are known to come from the type, and not from the document.
+    /// The names in `path` that are known to come from the type, and not from the document.
     declared: Vec<String>,
     reason: String,
     /// Whether the reason is the type's own text, which may still quote values.

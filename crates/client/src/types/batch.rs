@@ -47,12 +47,12 @@ pub struct ParsedFile {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ImportProblem {
-    /// It omits the advice for which one of the other fields stands.
+    /// The error message, without the advice that `rename` or `decimal` represents.
     pub reason: String,
     /// A rule for the parameter `rename` that gives the entry a valid key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rename: Option<String>,
-    /// Whether it needs the parameter `decimal`.
+    /// Whether the entry needs the parameter `decimal`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub decimal: bool,
 }

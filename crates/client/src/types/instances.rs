@@ -54,23 +54,23 @@ pub struct RollCallNode {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct UserInstances {
-    /// Those that have accepted the present values.
+    /// The number of instances that have accepted the present values.
     pub running: u64,
-    /// Those that are still working on a change, or are not current.
+    /// The number of instances that are still working on a change, or are not up to date.
     pub busy: u64,
-    /// Those that keep earlier values.
+    /// The number of instances that refuse the present values and keep earlier ones.
     pub refusing: u64,
     /// The recent failed starts, at most 100 on each node.
     pub failed: u64,
     /// The streams and blocking queries of clients that cannot answer.
     pub unknown: u64,
-    /// Those that were asked, and have not answered.
+    /// The number of instances that were asked and have not answered.
     pub silent: u64,
-    /// The running ones whose uptime reaches `min_uptime`.
+    /// The number of running instances whose uptime reaches `min_uptime`.
     pub old_running: u64,
-    /// The busy ones whose uptime reaches `min_uptime`.
+    /// The number of busy instances whose uptime reaches `min_uptime`.
     pub old_busy: u64,
-    /// Up to 100 of them, in the order of their states.
+    /// Up to 100 of the user's instances, in the order of their states.
     pub instances: Vec<Instance>,
 }
 
@@ -106,15 +106,15 @@ pub struct Instance {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum InstanceState {
-    /// It keeps earlier values.
+    /// The instance refuses the present values and keeps earlier ones.
     Refusing,
-    /// It has failed to start within the last ten minutes.
+    /// The instance has failed to start within the last ten minutes.
     Failed,
-    /// It is still working on a change, or is not current.
+    /// The instance is still working on a change, or is not up to date.
     Busy,
-    /// It has accepted them, and is alive.
+    /// The instance has accepted the present values, and is alive.
     Running,
-    /// It cannot answer a roll call.
+    /// The client cannot answer a roll call.
     #[default]
     #[serde(other)]
     Unknown,
@@ -125,9 +125,9 @@ pub enum InstanceState {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum RefusalReason {
-    /// They do not fit its type, or cannot become variables or an object.
+    /// The values do not fit the instance's type, or cannot be converted to variables or an object.
     Invalid,
-    /// Its callback has failed, or the application has refused them.
+    /// The instance's callback has failed, or the application has refused the values.
     Callback,
     /// A template of `kvs render` has failed.
     Template,
@@ -135,7 +135,7 @@ pub enum RefusalReason {
     Check,
     /// The `--exec` of `kvs render` has failed.
     Reload,
-    /// Its file or Kubernetes object cannot be written.
+    /// The instance's file or Kubernetes object cannot be written.
     Target,
     /// The program of `kvs env` has failed soon after its start.
     Program,

@@ -40,8 +40,10 @@ pub struct ReversalRequest {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ReversalReport {
-    /// Those whose bad values it would bring back, newest first. Each has only the `keys` for which that is so.
+    /// The rollbacks and undos whose bad values the deployment would bring back, newest first. Each lists only the
+    /// `keys` that would get a bad value back.
     pub reversed: Vec<Reversal>,
-    /// The ids of those whose hold it would end, since it leaves none of their bad values.
+    /// The ids of the rollbacks and undos whose hold the deployment would end, since it leaves none of their bad
+    /// values.
     pub ended: Vec<String>,
 }

@@ -333,7 +333,8 @@ impl Held {
         }
     }
 
-    /// It has no request ID. An operator of release 0.4 would write each new one into its status, and so retry at once.
+    /// Builds the response without a request ID. An operator of release 0.4 would write each new ID into its status,
+    /// and so retry at once.
     pub(super) fn response(&self) -> Response<Body> {
         response_with(&self.view())
     }

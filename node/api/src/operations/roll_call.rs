@@ -17,7 +17,7 @@ use super::{Context, Denial, Error, TooManyRequests, scopes};
 /// The users of a request for a call, and those of an edge, each of which may have two instances.
 const MAX_USERS: usize = 100;
 const MAX_PREFIXES: usize = 100;
-/// That of a host name.
+/// The maximum length of a host name. Longer names of instances and users are truncated.
 const MAX_NAME_BYTES: usize = 253;
 const MAX_PATH_BYTES: usize = 1_024;
 

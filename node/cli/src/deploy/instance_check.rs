@@ -31,12 +31,13 @@ pub(super) struct InstanceCheck<'a> {
 
 /// The values that a check concerns.
 pub(super) enum Values {
-    /// They are about to replace a deployment of this age. If that has not passed its check, it comes with its needs. It may
-    /// have caused the present refusals, so only its own excuses last beyond the write.
+    /// The values are about to replace a deployment of the given age. If that deployment has not passed its check, its
+    /// needs are included. It may have caused the present refusals, so only its own excuses last beyond the write.
     New(Duration, Option<Needs>),
-    /// They were written so long ago, and their check goes on with these needs.
+    /// The values are already written, and their check continues with these needs. The duration is the time since the
+    /// write.
     Resumed(Needs, Duration),
-    /// They are in use, so only the refusals from before their write are excused.
+    /// The values are already in use, so only the refusals from before their write are excused.
     Unchanged(Needs),
 }
 

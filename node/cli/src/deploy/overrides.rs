@@ -48,7 +48,7 @@ struct Tree<'a> {
     /// The values of earlier layers by their relaxed names, and those of the current layer.
     earlier: HashMap<u64, Vec<usize>>,
     current: Vec<usize>,
-    /// Those that are refused, and the others.
+    /// The findings by severity: first the mistakes that are refused, then the ones that only cause a notice.
     findings: [Vec<Finding<'a>>; 2],
 }
 
@@ -305,14 +305,16 @@ impl<'a> Tree<'a> {
         }
     }
 
-    /// Its name as a property, divided before the first index, so that the items of a list have the name of that list.
+    /// Returns the node's property name, split before the first index, so that the items of a list have the name of
+    /// that list.
     fn property(&self, node: usize) -> (String, String) {
         let mut name = self.names(node).join(".");
         let item = name.split_off(first_index(&name));
         (name, item)
     }
 
-    /// Its place in the document of a binding, where the keys below a value follow its fields, and are sorted by name.
+    /// Returns the node's position in the document of a binding, where the keys below a value follow that value's
+    /// fields, and are sorted by name.
     fn position(&self, node: usize) -> Vec<(Option<&str>, usize)> {
         let key = |at: usize| (!self.nodes[at].is_field).then_some(self.nodes[at].name.as_str());
         self.path(node).into_iter().map(|at| (key(at), at)).collect()

@@ -15,7 +15,8 @@ use super::target::Target;
 use crate::{CommandResult, Failure};
 
 const FORMAT: u32 = 1;
-/// That of a plan with `instances` or `groups`, which earlier releases would silently apply without them.
+/// The format version of a plan with `instances` or `groups`. Under the old version number, earlier releases would
+/// apply such a plan and silently ignore those fields.
 const EXTENDED_FORMAT: u32 = 2;
 /// How a plan file begins, which tells it from a JSON file with values.
 const START: &[u8] = br#"{"kvs_plan":"#;

@@ -366,7 +366,7 @@ fn excuse(user: &str, Instance { name, state, .. }: &Instance) -> String {
     if is_behind_edge { format!("{name} (failed starts)") } else { name.clone() }
 }
 
-/// Those that are old enough, and have not refused.
+/// Counts the instances that are old enough and have not refused the values.
 const fn alive(all: &UserInstances) -> u64 {
     all.old_running + all.old_busy
 }

@@ -58,7 +58,7 @@ impl SavedStore {
         Ok(store.read(URL)?.map(|url| Self { url, ..store }))
     }
 
-    /// Those that can be read, by name.
+    /// Returns the saved stores that can be read, sorted by name.
     pub(crate) fn all(environment: &Environment) -> Vec<Self> {
         let entries = environment.home.as_deref().and_then(|home| stores(home).read_dir().ok());
         let entries = entries.into_iter().flatten().flatten();

@@ -24,7 +24,8 @@ impl Generation {
     pub(super) const FIRST: Self = Self(0);
     pub(super) const LAST: Self = Self(BITS);
 
-    /// It counts from the present time, so that it also follows generations that were lost in a restore.
+    /// Returns a later generation. Its number is at least the present time, so that it also follows generations that
+    /// were lost in a restore.
     #[must_use]
     pub fn next(self, now: UnixMillis) -> Self {
         Self(now.0.max(self.0 + 1).min(BITS))

@@ -29,7 +29,8 @@ use crate::status::Direction;
 
 const WENT_BACK: &str = "this edge went back to an earlier state of its disk, or another device has pushed under its name: \
                          later values of pushed keys return from the hub";
-/// No push is on its way for longer.
+/// The longest time for which a push is assumed to be in flight. Until then, an unanswered push may still reach the
+/// hub.
 const LATE_PUSH: Duration = Duration::from_hours(1);
 /// For how long after its last push a clone is an error.
 const CLONE_WARNING: Duration = Duration::from_mins(10);
@@ -60,7 +61,7 @@ pub(super) struct Pushes {
 pub(super) struct Moment {
     pub(super) node: NodeId,
     pub(super) run: Run,
-    /// Those of all nodes, with the unsaved one of this node.
+    /// The journals of all nodes of the edge. This node's journal includes its unsaved changes.
     pub(super) journals: Journals,
     pub(super) is_in_sync: bool,
     pub(super) now: UnixMillis,

@@ -77,11 +77,11 @@ pub(crate) struct Edge {
     pub(crate) heard: Vec<Vec<String>>,
     pub(crate) store: Store,
     pub(crate) pulled: &'static [&'static str],
-    /// A shared edge does not push it.
+    /// The prefix that the edge pushes, unless the edge is shared.
     pub(crate) pushed: &'static str,
     pub(crate) is_shared: bool,
     pub(crate) is_offline: bool,
-    /// That of its route, which changes outside of the mirror.
+    /// The revision of the edge's route, which changes outside of the mirror.
     pub(crate) revision: u64,
     pub(crate) joined: u64,
     pub(crate) saved: (State, Seen),

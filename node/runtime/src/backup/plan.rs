@@ -12,7 +12,7 @@ use crate::database::Database;
 
 #[derive(Clone)]
 pub(super) struct Plan {
-    /// Those of the node's start, with the present settings of backups.
+    /// The settings that the node started with, updated with the present backup settings.
     pub(super) settings: Arc<Settings>,
     pub(super) storage: Arc<dyn BackupStorage>,
 }

@@ -17,12 +17,12 @@ use uuid::Uuid;
 
 use super::ClusterError;
 
-/// It only authenticates, so the cluster learns nothing of the node.
+/// A test connection to a cluster. The probe only authenticates, so the cluster learns nothing about the node.
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct Probe {
     credentials: Arc<Credentials>,
-    /// That of the node, if the addresses are link ports.
+    /// The node's site, if the probed addresses are link ports.
     site: Option<SiteName>,
 }
 

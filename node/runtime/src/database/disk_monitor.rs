@@ -34,7 +34,8 @@ const SLOW_WRITE: Duration = Duration::from_millis(250);
 const SLOW_AFTER: u32 = 5;
 /// The least pause between test writes, which must add little to the load of a slow disk.
 const TEST_INTERVAL: Duration = Duration::from_secs(2);
-/// That pause doubles after so many slow test writes, which would otherwise wear out a memory card that is always slow.
+/// The number of slow test writes in a row after which the pause between them doubles. Otherwise the tests would wear
+/// out a memory card that is always slow.
 const TESTS_PER_DOUBLING: u32 = 10;
 const LONGEST_TEST_INTERVAL: Duration = Duration::from_mins(30);
 

@@ -45,8 +45,8 @@ impl Surroundings {
         store.write(&batch, Flush::Later)
     }
 
-    /// Those of a node that starts at `own`. It keeps its peers, unless it has both another address and other seeds, as
-    /// copies of all disks have that are to form a cluster of their own.
+    /// Returns the surroundings of a node that starts at `own`. The node keeps its peers unless both its address and
+    /// its seeds have changed, as they do when copies of all disks are to form a cluster of their own.
     ///
     /// In a pod, a new address is enough. Its seed is a Service, which lists all peers, and which has the same name for a
     /// copy in another namespace or Kubernetes cluster.

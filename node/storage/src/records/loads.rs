@@ -23,7 +23,8 @@ use crate::store::StoreError;
 
 /// What a part takes besides its events, and what its check counts as in the size of a page.
 const PART_BYTES: usize = 4 << 10;
-/// It pays to render so many bytes that a reader may not see for each that it may, since others may need them.
+/// How many hidden bytes a reader may render for each byte that it may see before its load counts as wasteful. Up to
+/// this ratio the work pays off, since other readers may need those bytes.
 const HIDDEN_PER_VISIBLE: usize = 7;
 
 /// Which keys a load has, and in which form. Equal topics share their events.

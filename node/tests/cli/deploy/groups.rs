@@ -8,7 +8,7 @@ use super::{Shop, prints};
 
 const MODES: &str = "modes: {secrets: cdwr---r----}\n";
 
-/// Its pipeline is in neither of the groups `tills` and `kiosks`, which have one user each.
+/// A team whose pipeline is in neither of the groups `tills` and `kiosks`, which have one user each.
 struct Team {
     shop: Shop,
     pipeline: String,

@@ -66,7 +66,7 @@ enum Purpose {
     Backup,
     Audit,
     Dispensable,
-    /// It is dispensable, and the node never reads it.
+    /// The file is dispensable, and the node never reads it.
     Blank,
 }
 

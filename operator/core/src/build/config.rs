@@ -185,8 +185,8 @@ impl LiveConfig {
         Self { settings, fenced, store, links: links.unwrap_or_default(), home }
     }
 
-    /// Those of the `wanted` settings that may replace these now. A first backup schedule waits until all pods have the
-    /// template with this hash, since earlier pods may lack its target and recipients.
+    /// Returns the `wanted` settings that may replace the present ones now. A first backup schedule waits until all
+    /// pods have the template with `template_hash`, since earlier pods may lack its target and recipients.
     #[doc(hidden)]
     pub fn next_settings(
         &self,

@@ -57,7 +57,7 @@ pub(super) struct Follower<H> {
     unselected: usize,
     /// The id and the timestamp of the values that the stream has beside the selected ones. The node's digest has them too.
     extra_versions: HashMap<String, (Uuid, u64)>,
-    /// Those from before the present load, which count again if the node skips its listing.
+    /// The `extra_versions` from before the present load, which are restored if the node skips its listing.
     earlier_extra_versions: HashMap<String, (Uuid, u64)>,
     reread_pause: Duration,
     reload_at: Option<Instant>,

@@ -86,8 +86,8 @@ fn describe_with(operation: Description, default: &str) -> Description {
 
 pub(crate) fn describe_parameters(operation: Description, default: &str) -> Description {
     let acks = &format!(
-        "Respond once so many nodes have the write on disk: a number, or the `majority` or `all` of this \
-         node's site. With too few reachable nodes, nothing is written (503). Default: {default}."
+        "Respond once the given number of nodes have the write on disk: a number, or the `majority` or `all` of \
+         this node's site. With too few reachable nodes, nothing is written (503). Default: {default}."
     );
     let sites = "The same as `acks` for sites. This site and those with a direct link to it count.";
     operation

@@ -136,10 +136,10 @@ async fn reserve(
 /// A body that is being received.
 struct Upload<'a> {
     body: &'a mut Body,
-    /// Its name in errors.
+    /// The name that error messages use for the body.
     what: &'static str,
     limit: usize,
-    /// What the client has announced.
+    /// The length in bytes that the client has announced.
     length: Option<usize>,
     received: BodyBuffer,
 }

@@ -136,8 +136,9 @@ pub(crate) fn describe(operation: Description) -> Description {
         .header(
             "Kvs-Heartbeat",
             text_like("^[1-9][0-9]{0,3}$"),
-            "Send something at least once in so many seconds; the response repeats this header. With or without it, a \
-             stream has the event `cut-off` when its node reaches no other member, and `in-contact` when that ends.",
+            "Send something at least once in the given number of seconds; the response repeats this header. With or \
+             without it, a stream has the event `cut-off` when its node reaches no other member, and `in-contact` when \
+             that ends.",
         )
         .answers_with(200, response_with(DESCRIPTION, &bodies))
         .refuses(&[409])

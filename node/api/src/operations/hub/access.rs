@@ -119,7 +119,8 @@ impl<'a> InvitedCaller<'a> {
         })
     }
 
-    /// Its name in a roll call. With a shared invitation, that includes its machine, which must have reported.
+    /// Returns the edge's name in a roll call. With a shared invitation, the name includes the machine, which must
+    /// already have sent a report.
     pub(crate) fn instance_name(&self, machine: Option<&String>) -> Result<String, Error> {
         match machine.filter(|_| self.terms.grant.shared) {
             None => Ok(self.name().to_owned()),

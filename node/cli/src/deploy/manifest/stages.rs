@@ -15,7 +15,7 @@ use super::{Invalid, NAME, Text, convert, groups_by_key, parse_name};
 use crate::deploy::delivery::Share;
 use crate::deploy::target::{Mode, name_below, parse_prefix};
 
-/// That of a roll call.
+/// A stage can name only as many users as a roll call accepts.
 const MAX_USERS: usize = 100;
 /// The file is read once for each.
 const MAX_SELECTED: usize = 100;

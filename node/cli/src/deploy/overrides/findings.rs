@@ -96,7 +96,7 @@ impl Finding<'_> {
 }
 
 impl Setting<'_> {
-    /// Its path within its document. An entry of a `.properties` file has none.
+    /// Returns the setting's path within its document. The path is empty for an entry of a `.properties` file.
     fn fields(&self) -> &[String] {
         let above = self.entry.document().map_or(usize::MAX, |key| key.split('/').count());
         self.path.get(above..).unwrap_or_default()
@@ -109,7 +109,7 @@ impl Setting<'_> {
         }
     }
 
-    /// It is 0 for a whole file.
+    /// Returns the setting's line number, or 0 if the setting is a whole file.
     fn line(&self) -> u64 {
         let key = self.entry.document().filter(|_| !self.fields().is_empty());
         match key {

@@ -16,9 +16,9 @@ struct Process {
     user: &'static str,
     name: String,
     life: Range<i64>,
-    /// Its state within this time. Otherwise it runs.
+    /// A state, and the period in which the process has it. At all other times, the process is `Running`.
     phase: (InstanceState, Range<i64>),
-    /// From when on its stream is open, but it does not answer.
+    /// The time from which the process no longer answers, although its stream stays open.
     freezes: i64,
 }
 

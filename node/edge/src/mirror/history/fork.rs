@@ -28,7 +28,8 @@ pub(super) struct Fork {
 pub struct Journal {
     /// The last push of each run, which may not have arrived.
     pushes: Vec<(RunId, u64)>,
-    /// Those at the last push. Its receipt has replaced the evidence of them, so other nodes learn of them here.
+    /// The forks that this node knew of at its last push. The receipt for that push has replaced the hub's evidence of
+    /// these forks, so other nodes learn of them from this journal.
     pub(super) forks: Vec<Fork>,
     runs: Vec<RunId>,
     /// About when it sent the last push that has no answer, by the hub's time.

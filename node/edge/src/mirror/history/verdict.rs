@@ -44,9 +44,9 @@ pub(crate) struct Facts {
 pub(super) enum Provenance {
     /// No client has written the key while the edge owned it.
     Unknown,
-    /// It came from the hub, which has not gone back since.
+    /// The version came from the hub, which has not gone back to an earlier state since.
     Returned,
-    /// A client wrote it, and the hub has had it.
+    /// A client wrote the version, and the hub has had it.
     Delivered,
     Pending,
 }

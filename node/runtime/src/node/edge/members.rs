@@ -13,17 +13,17 @@ use crate::database::edges::terms::Terms;
 use crate::node::Node;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// They must fit into the profile of an edge.
+/// The addresses that are assigned to an edge must fit into its profile.
 const MAX_ADDRESSES: usize = 32;
 
 /// Where clients reach the members of this site.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberAddresses {
-    /// Those of the members that can be reached and have data, sorted.
+    /// The sorted addresses of the members that can be reached and have data.
     reachable: Vec<SocketAddr>,
     has_others: bool,
-    /// The members of other sites, whose edges follow those.
+    /// The members of other sites, whose edges follow the members of their own site.
     remote: Vec<NodeId>,
 }
 

@@ -27,18 +27,18 @@ const FRAME_BYTES: usize = 48;
 #[derive(Debug)]
 pub(super) struct Part {
     pub(super) from: Timestamp,
-    /// The first time that it does not have.
+    /// The first timestamp that the part does not cover.
     pub(super) until: Timestamp,
     /// In the order of time.
     pub(super) events: Vec<Event>,
-    /// Whether it ends at the limit of rows that one request may read.
+    /// Whether the part ends at the limit of rows that one request may read.
     pub(super) is_cut_short: bool,
-    /// Its memory.
+    /// The memory that the part and its events take.
     pub(super) bytes: usize,
     source: Snapshot,
-    /// No commit up to this one has changed it.
+    /// No commit up to this one has changed the part.
     checked: AtomicU64,
-    /// When the first of its values expires.
+    /// When the first of the part's values expires.
     expiry: Option<UnixMillis>,
 }
 
@@ -185,7 +185,7 @@ impl Event {
         self.head.writes().map(|(node, timestamp)| (NodeTag::of(node), timestamp))
     }
 
-    /// Its size in a stream whose cursors have this length.
+    /// Returns the event's size in bytes, in a stream whose cursors are `cursor` bytes long.
     pub(super) fn size_with(&self, cursor: usize) -> usize {
         self.text_bytes() + 2 * cursor + FRAME_BYTES
     }

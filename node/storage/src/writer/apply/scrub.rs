@@ -89,7 +89,8 @@ struct Findings {
     next: ScrubPosition,
 }
 
-/// Its reads fill no cache. They pass over the whole store, and would make an idle node as large as a busy one.
+/// Finds errors in the digest index and computes the correct leaves. The inspector's reads fill no cache, since they
+/// pass over the whole store and would make an idle node use as much memory as a busy one.
 struct Inspector<'a> {
     store: &'a dyn Read,
     key: &'a DigestKey,

@@ -13,9 +13,9 @@ const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Preface {
-    /// So many of its bytes were received, and are held back.
+    /// This number of bytes of the preface has been received, and is held back.
     Incomplete(usize),
-    /// It was passed on, or the connection has begun differently.
+    /// The preface was passed on, or the connection began with something else.
     Passed,
 }
 

@@ -15,7 +15,7 @@ const PLATFORM: &str = "spring.config.activate.oncloudplatform";
 const IMPORT: &str = "spring.config.import";
 const INCLUDE: &str = "spring.profiles.include";
 const GROUPS: &str = "spring.profiles.group.";
-/// It needs no document of its own.
+/// The profile that can be selected even if no document names it.
 const DEFAULT: &str = "default";
 const OPERATORS: [char; 5] = ['(', ')', '&', '|', '!'];
 /// Of an expression, and of the maps that are searched for settings.

@@ -14,7 +14,7 @@ const UNSUPPORTED: &str =
 /// What a manifest says about references.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum References {
-    /// They stay as they are, with a notice.
+    /// References stay as they are written, and cause a notice.
     #[default]
     Unstated,
     Kept,
