@@ -52,10 +52,11 @@ def refused(client):
 
 
 def watch(client, prefix):
-    index = None
+    index = shown = None
     while True:
         found, pairs = client.kv.get(prefix, index=index, recurse=True, wait="30s")
-        if found != index:
+        if found != shown:
+            shown = found
             print(*(f"{pair['Key']}={(pair['Value'] or b'').decode()}" for pair in pairs or []), flush=True)
         # As Consul's documentation asks: from the start if the index has gone backwards.
         index = None if index and int(found) < int(index) else found
