@@ -175,7 +175,11 @@ def env_value(random: Random) -> Case:
 
 def env_name(random: Random) -> Case:
     name = some(random, ["A", "b", "1", "_", ".", "-", " ", "'", "é", "[0]", "export ", "#", ":", "HOST"], 3)
-    return among(random, "env", env_entries(random), name + random.choice(["=1", " = 1", ": 1", ""]))
+    case = among(random, "env", env_entries(random), name + random.choice(["=1", " = 1", ": 1", ""]))
+    # If the odd name repeats an ordinary one, the message names the later of the two lines.
+    lines = enumerate(case.layers[0].split("\n"), 1)
+    repeats = [number for number, line in lines if "HOST" in name and line.removeprefix("export ").startswith("HOST=")]
+    return dataclasses.replace(case, lines=[*case.lines, *repeats])
 
 
 def properties_entries(random: Random) -> list[str]:
