@@ -14,6 +14,7 @@ pub(super) enum Difference {
     Letter,
     NumberAsText,
     TextAsNumber,
+    FinalPoint,
     Date,
     Name,
     Tag,
@@ -22,6 +23,7 @@ pub(super) enum Difference {
     OpenBlock,
     Indicator,
     TrailingSpace,
+    EscapedBreak,
     Reference,
     Dollar,
     Backslash,
@@ -99,6 +101,10 @@ impl Difference {
                 "this is a number here, but text for other readers of YAML, which differ about exponents and prefixes; write \
                  a plain decimal number, or add quotation marks"
             }
+            Self::FinalPoint => {
+                "a number that ends with a point is an integer here, but not for Spring or PyYAML; remove the point, or add a \
+                 zero"
+            }
             Self::Date => "a date is text here, but not for PyYAML; add quotation marks",
             Self::Name => {
                 "the name is text here, but other readers of YAML see a boolean, a number, a date or null; add quotation marks"
@@ -121,6 +127,9 @@ impl Difference {
             }
             Self::TrailingSpace => {
                 "the space at the end of a quoted line is dropped here, but kept by node-config; remove it"
+            }
+            Self::EscapedBreak => {
+                "an empty line after a backslash is a line break here, but node-config drops it; write \\n instead"
             }
             Self::Reference => {
                 "a reference to a variable stays as it is here, but Docker Compose or python-dotenv replaces it"

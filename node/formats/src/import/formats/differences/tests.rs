@@ -20,6 +20,7 @@ fn a_scalar_on_which_readers_disagree_gets_a_notice_unless_it_is_quoted() {
             "0644 089 01.5 1_000 0b11 0X1F 22:22 -1:30:00.5 .inf -.Inf .NaN 52918e73061",
         ),
         (TextAsNumber, "1e3 1.5e3 1e-5 -.5 0o17 -0x1F 0x9f86d081884c7d659a2feaa0c55ad015"),
+        (FinalPoint, "9. +12. -0."),
         (Date, "2024-02-09 2024-2-9T10:00:00Z"),
     ] {
         for scalar in scalars.split(' ') {
@@ -48,7 +49,7 @@ fn the_structure_of_yaml_gets_a_notice_only_where_it_changes_a_value() {
         ("1.10: b", &[(Name, 2)]),
         ("b: &b 1.10\n*b : c", &[(Name, 3)]),
         ("b: !!bool 1", &[(Tag, 2)]),
-        ("b: &b 1.\n*b : c", &[(Name, 3)]),
+        ("b: &b 1.\n*b : c", &[(FinalPoint, 2), (Name, 3)]),
         ("-1: b", &[(Name, 2)]),
         ("!!binary true: 1", &[(Name, 2)]),
         ("b: 'c\u{85}d'", &[(LineBreak, 2)]),
@@ -58,6 +59,10 @@ fn the_structure_of_yaml_gets_a_notice_only_where_it_changes_a_value() {
         ("b: ?c\nd: {e: , f:g}", &[]),
         ("b: 'c \n  d'", &[(TrailingSpace, 2)]),
         ("b: 'c\n  \n  d' \n", &[]),
+        ("b: \"c\\\n  \n  d\"", &[(EscapedBreak, 2)]),
+        ("b: \"c\\\n  \"", &[]),
+        ("b: \"c\\\\\n\n  d\"", &[]),
+        ("b: 'c\\\n\n  d'", &[]),
         ("b: |\n  c\n", &[]),
         ("b: >-\n  c", &[]),
         ("b: |\n  c\nd: c", &[]),

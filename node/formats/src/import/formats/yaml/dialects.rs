@@ -46,12 +46,22 @@ fn of_source(text: &str, span: Span, style: ScalarStyle) -> Option<Difference> {
                 after.strip_prefix(':').is_some_and(|it| it.starts_with([',', ']', '}']));
             (has_mark || has_colon).then_some(Difference::Indicator)
         }
+        ScalarStyle::DoubleQuoted if has_empty_line_after_escape(scalar) => {
+            Some(Difference::EscapedBreak)
+        }
         ScalarStyle::SingleQuoted | ScalarStyle::DoubleQuoted => {
             let has_space = |line: &str| line.ends_with([' ', '\t']) && !line.trim().is_empty();
             scalar.lines().any(has_space).then_some(Difference::TrailingSpace)
         }
         _ => None,
     }
+}
+
+/// Whether a backslash escapes a line break, and an empty line follows it.
+fn has_empty_line_after_escape(scalar: &str) -> bool {
+    let is_escaped = |line: &str| line.bytes().rev().take_while(|&it| it == b'\\').count() % 2 == 1;
+    let mut pairs = scalar.lines().zip(scalar.lines().skip(1));
+    pairs.any(|(line, next)| is_escaped(line) && next.trim_matches([' ', '\t']).is_empty())
 }
 
 fn of_event(builder: &mut Builder, event: &Event<'_>) -> Option<Difference> {
@@ -105,6 +115,7 @@ fn of_value(text: &str) -> Option<Difference> {
         }
         "y" | "Y" | "n" | "N" => Some(Difference::Letter),
         _ if !text.starts_with(|c: char| c.is_ascii_digit() || "+-.".contains(c)) => None,
+        _ if text.ends_with('.') && !plain(text).starts_with('"') => Some(Difference::FinalPoint),
         _ if !plain(text).starts_with('"') => {
             (!is_number_for_all(text)).then_some(Difference::TextAsNumber)
         }
