@@ -30,6 +30,10 @@ pub(crate) async fn start(
     if min_uptime.len() > MAX_USERS || min_uptime.keys().any(|user| user.len() > MAX_PATH_BYTES) {
         return Err(Error::Content(format!("min_uptime has at most {MAX_USERS} names of users")));
     }
+    // The OpenAPI document has only signed integers.
+    if min_uptime.values().any(|&millis| i64::try_from(millis).is_err()) {
+        return Err(Error::Content(format!("min_uptime is at most {} milliseconds", i64::MAX)));
+    }
     let database = context.database();
     let admitted = database.roll_calls().admit(&user_of(&context.caller), database.uptime());
     admitted

@@ -174,6 +174,15 @@ async fn paths_and_prefixes_are_shown_only_to_those_who_may_read_their_keys() {
 }
 
 #[tokio::test]
+async fn a_minimum_uptime_must_fit_a_signed_integer() {
+    let served = Served::start(true).await;
+    served.start_call(json!({ "min_uptime": { "web": i64::MAX } })).await;
+    let beyond = json!({ "min_uptime": { "web": 1u64 << 63 } }).to_string();
+    served.node.as_root("POST /kv/shop/main/_roll-calls", beyond).await.expect(422);
+    served.stop().await;
+}
+
+#[tokio::test]
 async fn only_edges_and_the_operator_answer_for_others_and_an_edge_counts_once() {
     let served = Served::start(true).await;
     let node = &served.node;
