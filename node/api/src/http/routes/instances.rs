@@ -63,5 +63,5 @@ pub(crate) fn describe_answer(operation: Description) -> Description {
         .details(about)
         .takes_json::<RollCallAnswer>()
         .answers_with(204, response_with("The answer was received.", &[]))
-        .refuses(&[422])
+        .refuses(&[409, 422])
 }
