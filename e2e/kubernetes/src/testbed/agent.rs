@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use http::header::TRANSFER_ENCODING;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, DeleteParams, ListParams};
 use kube::{Client, ResourceExt};
@@ -186,8 +187,19 @@ impl Agent {
         path: &str,
         order: &impl Serialize,
     ) -> Result<T, Failure> {
-        let request = http::Request::post(self.path(path)).body(serde_json::to_vec(order)?)?;
-        Ok(self.client.request(request).await?)
+        self.post(path, serde_json::to_vec(order)?).await
+    }
+
+    /// Sends an order that has no parameters, and therefore no body for the agent to await.
+    async fn command<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
+        self.post(path, Vec::new()).await
+    }
+
+    /// The proxy reads a body of known length once more after it has forwarded it. If the response has begun by then,
+    /// the proxy cuts it off (<https://go.dev/issue/40747>). A chunked body is finished before the agent can respond.
+    async fn post<T: DeserializeOwned>(&self, path: &str, body: Vec<u8>) -> Result<T, Failure> {
+        let request = http::Request::post(self.path(path)).header(TRANSFER_ENCODING, "chunked");
+        Ok(self.client.request(request.body(body)?).await?)
     }
 
     /// Starts load on a cluster.
@@ -254,7 +266,7 @@ impl Agent {
 
     /// Stops them, and fails unless all requests succeeded and nothing was missed.
     pub(crate) async fn stop_sessions(&self) -> Result<SessionReport, Failure> {
-        let report: SessionReport = self.order("sessions/stop", &json!({})).await?;
+        let report: SessionReport = self.command("sessions/stop").await?;
         report.check().map_err(Failure::new)?;
         expect(report.failed == 0, || format!("failed requests: {}", report.failures.join("; ")))?;
         Ok(report)
@@ -266,7 +278,7 @@ impl Agent {
 
     /// The states of the binding after its first one.
     pub(crate) async fn bound_states(&self) -> Result<Vec<serde_json::Value>, Failure> {
-        self.order("binding/states", &json!({})).await
+        self.command("binding/states").await
     }
 
     /// Number of acknowledged writes so far.
@@ -277,7 +289,7 @@ impl Agent {
 
     /// Stops the load and returns its report.
     pub(crate) async fn end(&self) -> Result<Report, Failure> {
-        self.order("stop", &json!({})).await
+        self.command("stop").await
     }
 
     /// Stops the load; fails if a request failed, or if there were fewer than requested, which would prove
