@@ -6,6 +6,7 @@ use std::process::Output;
 use kvs_client::{BackupStatus, Client, Value};
 use kvs_node::backup::storage::Folder;
 use kvs_node::backup::{self, Progress};
+use kvs_node::storage::store::{Column, RocksOptions, RocksStore};
 use rand::RngExt as _;
 
 use crate::faults::small_disk::{self, Ballast};
@@ -24,6 +25,14 @@ async fn fill(client: &Client, keys: u32, seed: Seed) {
         let noise = noise.concat();
         let value = json(&format!("\"{noise}\""));
         client.put(&format!("big/{at}"), value).await.unwrap();
+    }
+}
+
+/// Compacts a stopped store, so that no flush or compaction frees space after the test has filled the disk.
+fn compact(data_dir: &Path) {
+    let store = RocksStore::open(data_dir, &RocksOptions::SMALL).unwrap();
+    for column in Column::ALL {
+        store.compact(column).unwrap();
     }
 }
 
@@ -116,9 +125,12 @@ fn a_full_disk_fails_the_backup_but_not_the_node() {
     small_disk::with(DISK_MIB, async |folder| {
         let home = Home::at(folder, SMALL_FILES);
         let process = home.start_ready().await;
-        let client = process.client();
         // 38 MB, and half of it as a backup.
-        fill(&client, 800, Seed::choose()).await;
+        fill(&process.client(), 800, Seed::choose()).await;
+        process.stop().await;
+        compact(&home.data());
+        let process = home.start_ready().await;
+        let client = process.client();
         let mut ballast = Ballast::new(folder);
         // What a backup leaves free, and 8 MiB for it.
         ballast.fill(RESERVE + RESERVE / 4 + (8 << 20));
