@@ -90,7 +90,8 @@ pub async fn measure(options: &Options, builds: &[Product]) -> Result<Section> {
          {CONNECTIONS} connections, and are kept as history, with or without a quota of 256 MiB. Its \
          lists have 15 MB and use {} connections. It leaks watches from {LEAKERS} addresses. Its \
          schema takes a million comparisons for each value. A p99 of the quiet team comes from {} \
-         requests. Its target is {ALLOWED_FACTOR} times that beside the ordinary load or {} ms, \
+         requests, so a single flush at which the disk stalls can decide the p99 of writes. Its \
+         target is {ALLOWED_FACTOR} times that beside the ordinary load or {} ms, \
          whichever is more.",
         seconds(length),
         grouped(ORDINARY_RATE),
