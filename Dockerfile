@@ -1,10 +1,10 @@
 # Three images with nothing in them but one static program and the certificates of public authorities:
 #
-#   docker build --target node -t kvs:0.5.0 .                the node
-#   docker build --target operator -t kvs-operator:0.5.0 .   the operator on Kubernetes
-#   docker build --target e2e -t kvs-e2e:0.5.0 .             load and checks of the scenarios in e2e/
+#   docker build --target node -t kvs:0.6.0 .                the node
+#   docker build --target operator -t kvs-operator:0.6.0 .   the operator on Kubernetes
+#   docker build --target e2e -t kvs-e2e:0.6.0 .             load and checks of the scenarios in e2e/
 #
-# With --build-arg VERSION=0.5.0 --build-arg REVISION=$(git rev-parse HEAD) they say what they are of.
+# With --build-arg VERSION=0.6.0 --build-arg REVISION=$(git rev-parse HEAD) they say what they are of.
 #
 # `make image` makes the same from programs that were built on this machine, without a registry.
 FROM rust:1.100-bookworm AS build

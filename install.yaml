@@ -4346,7 +4346,7 @@ metadata:
   namespace: kvs-system
   labels:
     app.kubernetes.io/name: kvs-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
 ---
 # Source: kvs-operator/templates/rights.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -4355,7 +4355,7 @@ metadata:
   name: kvs-operator
   labels:
     app.kubernetes.io/name: kvs-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
 rules:
 # Permissions of the operator for the namespaces that it manages: those that it uses, and those that the admission
 # plugin OwnerReferencesPermissionEnforcement requires for setting an owner (update of kvsclusters/finalizers, and
@@ -4441,7 +4441,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
     app.kubernetes.io/name: kvs-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
 rules:
 - apiGroups: [kvs.kalzu.dev]
   resources: [kvsclusters, kvsbackups, kvsbackupschedules, kvsusers, kvsconfigmaps]
@@ -4456,7 +4456,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
     app.kubernetes.io/name: kvs-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
 rules:
 - apiGroups: [kvs.kalzu.dev]
   resources: [kvsclusters, kvsclusters/scale, kvsbackups, kvsbackupschedules, kvsusers, kvsconfigmaps]
@@ -4470,7 +4470,7 @@ metadata:
   name: kvs-operator
   labels:
     app.kubernetes.io/name: kvs-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -4489,7 +4489,7 @@ metadata:
   namespace: kvs-system
   labels:
     app.kubernetes.io/name: kvs-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
 rules:
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
@@ -4503,7 +4503,7 @@ metadata:
   namespace: kvs-system
   labels:
     app.kubernetes.io/name: kvs-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -4521,7 +4521,7 @@ metadata:
   namespace: kvs-system
   labels:
     app.kubernetes.io/name: kvs-operator
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
 spec:
   replicas: 2
   selector:
@@ -4539,14 +4539,14 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
       - name: operator
-        image: kvs-operator:0.5.0
+        image: kvs-operator:0.6.0
         env:
         - name: POD_NAME
           valueFrom: { fieldRef: { fieldPath: metadata.name } }
         - name: POD_NAMESPACE
           valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
         - name: KVS_OPERATOR_NODE_IMAGE
-          value: kvs:0.5.0
+          value: kvs:0.6.0
         ports:
         - { name: health, containerPort: 8081 }
         livenessProbe: { httpGet: { path: /livez, port: health } }

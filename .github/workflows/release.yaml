@@ -1,4 +1,4 @@
-# Publishes a release for a tag such as v0.5.0: the files of `make release` for x86-64 and ARM, the clients for macOS,
+# Publishes a release for a tag such as v0.6.0: the files of `make release` for x86-64 and ARM, the clients for macOS,
 # and the images and charts in the registry of this repository, signed by this workflow's identity.
 name: release
 on:

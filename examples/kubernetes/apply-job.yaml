@@ -35,7 +35,7 @@ spec:
       containers:
         - name: kvs
           # This image has only kvs. To ask your application instead, copy /usr/local/bin/kvs into an image with your check.
-          image: kvs:0.5.0
+          image: kvs:0.6.0
           args: [apply, /config, --yes, --check, 'kvs get "$KVS_PREFIX/index"']
           securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
           volumeMounts:

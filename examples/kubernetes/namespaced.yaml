@@ -7,7 +7,7 @@
 # Then install it, with the images that docs/operate/install-kubernetes.md describes:
 #
 #   helm install kvs-operator charts/kvs-operator -n kvs-system -f examples/kubernetes/namespaced.yaml \
-#     --set image.repository=registry.example.org/kvs-operator,nodeImage=registry.example.org/kvs:0.5.0
+#     --set image.repository=registry.example.org/kvs-operator,nodeImage=registry.example.org/kvs:0.6.0
 watchNamespaces: [shop, billing]
 # The definitions exist already.
 crds: { install: false }

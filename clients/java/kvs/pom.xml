@@ -4,7 +4,7 @@
   <parent>
     <groupId>dev.kalzu</groupId>
     <artifactId>kvs-parent</artifactId>
-    <version>0.5.0</version>
+    <version>0.6.0</version>
   </parent>
   <artifactId>kvs</artifactId>
 

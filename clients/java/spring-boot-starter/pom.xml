@@ -4,7 +4,7 @@
   <parent>
     <groupId>dev.kalzu</groupId>
     <artifactId>kvs-parent</artifactId>
-    <version>0.5.0</version>
+    <version>0.6.0</version>
   </parent>
   <artifactId>kvs-spring-boot-starter</artifactId>
 
@@ -20,7 +20,7 @@
     <dependency>
       <groupId>dev.kalzu</groupId>
       <artifactId>kvs</artifactId>
-      <version>0.5.0</version>
+      <version>0.6.0</version>
     </dependency>
     <dependency>
       <groupId>org.springframework.boot</groupId>
