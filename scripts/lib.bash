@@ -45,13 +45,6 @@ commit_seed() {
   echo $((16#${commit:0:8}))
 }
 
-# copy_checkout FOLDER: copies the files that Git does not ignore, with their uncommitted changes.
-copy_checkout() {
-  mkdir -p "$1"
-  git -C "$root" ls-files -z --cached --others --exclude-standard |
-    tar -c -C "$root" --ignore-failed-read --null --files-from - | tar -x -m -C "$1"
-}
-
 # elapsed SECONDS -> "3 min 07 s" or "7 s"
 elapsed() { if (($1 >= 60)); then printf '%d min %02d s' $(($1 / 60)) $(($1 % 60)); else printf '%d s' "$1"; fi; }
 

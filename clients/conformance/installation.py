@@ -57,13 +57,10 @@ def shell(tmp_path, cluster):
 def examples(folder, page, language):
     """The programs on a library's page, which must include the one in its README, and those of the last release."""
     paths = [f"{folder}/README.md", f"docs/develop/{page}.md"]
-    # Unlike `git show`, this skips a page that the release does not have.
-    earlier = ["git", "grep", "-h", "", os.environ["KVS_RELEASE_COMMIT"], "--", *paths]
-    found = subprocess.run(earlier, cwd=ROOT, text=True, stdout=subprocess.PIPE, check=False)
-    texts = [*((ROOT / path).read_text() for path in paths), found.stdout]
+    show = ["git", "show", *(f"{os.environ['KVS_RELEASE_COMMIT']}:{path}" for path in paths)]
+    texts = [*((ROOT / path).read_text() for path in paths), subprocess.check_output(show, cwd=ROOT, text=True)]
     [shown], blocks, released = (re.findall(rf"(?ms)^```{language}\n(.*?)^```$", text) for text in texts)
-    # The library for Java is in no release before 0.5.
-    assert shown in blocks and (released or (language == "java" and found.returncode == 1))
+    assert shown in blocks and released
     return list(dict.fromkeys(blocks + released))
 
 
