@@ -9,10 +9,10 @@ use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
 use std::sync::Arc;
 
+use kvs_api::http::server::Server;
 use kvs_config::Settings;
 use kvs_core::Format;
-use kvs_node::http::server::Server;
-use kvs_node::node::running::Running;
+use kvs_runtime::node::running::Running;
 use kvs_system::time::SystemClock;
 use kvs_testing::wait::{self, DEADLINE};
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};

@@ -12,8 +12,10 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use kvs_client::ClusterFile;
-use kvs_client::full::{self, ClusterStatus, Duties, DutyOrder, DutyRequest, PeerStatus, Phase};
+use kvs_client::{
+    ClusterFile, ClusterStatus, Departure, Duties, DutyOrder, DutyRequest, Membership, PeerStatus,
+    Phase,
+};
 use kvs_operator_core::names::{Names, PEER_PORT};
 use kvs_operator_core::observed::{
     Departure, Membership, NodePhase, NodeProblem, ObservedMember, ObservedPeer, Ordinal,
@@ -142,7 +144,7 @@ fn member(name: &str, status: ClusterStatus, duties: Duties) -> Result<ObservedM
         },
         draining: duties.draining,
         departure: match departure {
-            Some(full::Departure::Left) => Some(Departure::Left),
+            Some(Departure::Left) => Some(Departure::Left),
             Some(_) => Some(Departure::Leaving),
             None => None,
         },
@@ -157,9 +159,9 @@ fn member(name: &str, status: ClusterStatus, duties: Duties) -> Result<ObservedM
 
 fn peer(status: &PeerStatus, remote: bool) -> (Uuid, ObservedPeer) {
     let membership = match status.membership() {
-        Some(full::Membership::Joined) => Membership::Joined,
-        Some(full::Membership::Left) => Membership::Left,
-        Some(full::Membership::Forgotten) => Membership::Forgotten,
+        Some(Membership::Joined) => Membership::Joined,
+        Some(Membership::Left) => Membership::Left,
+        Some(Membership::Forgotten) => Membership::Forgotten,
         _ => Membership::NonMember,
     };
     let PeerStatus { id, reachable, founded_apart, agreed, .. } = *status;

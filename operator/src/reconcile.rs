@@ -16,7 +16,7 @@ use kube::ResourceExt as _;
 use kube::api::{Api, Patch, PatchParams};
 use kube::runtime::controller::Action;
 use kube::runtime::events::EventType;
-use kvs_client::full::DutyOrder;
+use kvs_client::DutyOrder;
 use kvs_operator_core::build::{self, ActiveTemplate, ResourceBuilder};
 use kvs_operator_core::crd::{KvsCluster, KvsClusterStatus, Mode};
 use kvs_operator_core::names::MANAGER;

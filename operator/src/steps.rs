@@ -7,7 +7,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::api::{Api, DeleteParams, Patch, PatchParams, Preconditions};
 use kube::{Client, Error};
-use kvs_client::full::DutyOrder;
+use kvs_client::DutyOrder;
 use kvs_operator_core::build::ResourceBuilder;
 use kvs_operator_core::names::{
     DECOMMISSIONED, NODE, Names, REFUSED, RESCUE, RESTORE, RESTORED_BY, SIZE,

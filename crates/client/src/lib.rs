@@ -26,7 +26,6 @@ pub mod transport;
 pub mod types;
 
 mod client;
-mod content;
 mod document;
 mod error;
 mod private_file;
@@ -40,10 +39,7 @@ pub use client::{
     Client,
     changes::ChangesQuery,
     endpoint::{Endpoint, Endpoints, Readiness},
-    follow::{
-        Follow, FollowEvent,
-        listing::{Listing, ListingProgress},
-    },
+    follow::{Follow, FollowEvent},
     http_client,
     lists::{ChangesOptions, ListOptions, PageOptions, TreeOptions},
     live::{
@@ -54,7 +50,7 @@ pub use client::{
         source::Source,
         subscriber::{Subscriber, SubscriberEvent},
     },
-    node::{AuditOptions, FullClient},
+    node::AuditOptions,
     past::{RollbackOptions, RollbackTarget},
     retry::{ErrorClass, OUTCOME_UNKNOWN, UNAVAILABLE},
     settings::{Secret, Setting, Settings, SettingsError, with_scheme},
@@ -63,8 +59,6 @@ pub use client::{
 };
 #[cfg(feature = "cluster-file")]
 pub use cluster_file::ClusterFile;
-#[expect(deprecated, reason = "it was released")]
-pub use content::Content;
 pub use document::DecodeError;
 #[doc(hidden)]
 pub use document::forms::DocumentForms;

@@ -28,7 +28,6 @@ mod value;
 #[cfg(test)]
 mod tests;
 
-#[doc(hidden)]
 pub use crate::memory::SCARCE_MEMORY;
 pub use crate::{
     address::{

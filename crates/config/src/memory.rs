@@ -13,7 +13,6 @@ const RESERVED_BYTES: u64 = 128 * MIB;
 const FEW_LEAVES: u32 = 65_536;
 
 /// Below this limit, in bytes, memory matters more than speed.
-#[doc(hidden)]
 pub const SCARCE_MEMORY: u64 = 1_024 * MIB;
 
 impl Settings {

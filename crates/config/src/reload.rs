@@ -81,7 +81,6 @@ pub fn diff(old: &Settings, new: &Settings) -> Changes {
 
 impl Settings {
     /// Takes the values of the settings with these names from `new`.
-    #[doc(hidden)]
     pub fn adopt(&mut self, new: &Self, names: &[&str]) {
         for field in FIELDS.iter().filter(|field| names.contains(&field.path)) {
             (field.copy)(self, new);

@@ -7,7 +7,6 @@
 
 pub mod age;
 pub mod ledger;
-#[doc(hidden)]
 pub mod loopback;
 pub mod manual;
 pub mod metrics;

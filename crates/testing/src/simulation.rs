@@ -26,7 +26,6 @@ impl Simulation {
     }
 
     /// The same with `count` seeds.
-    #[doc(hidden)]
     pub fn run(self, name: &str, count: u64, trial: impl Fn(u64) -> Result<String, String>) {
         let seeds = self.seeds(name, count);
         let mut failed = Vec::new();

@@ -35,7 +35,6 @@ pub fn check(bytes: &[u8], limit: usize) -> Result<&str, JsonError> {
 }
 
 /// About the number of values in a text, at any depth. The memory for its parsed form depends on that more than on its length.
-#[doc(hidden)]
 pub fn count_values(bytes: &[u8]) -> usize {
     1 + outside_strings(bytes).filter(|byte| matches!(byte, b',' | b'[' | b'{')).count()
 }

@@ -11,7 +11,6 @@ pub mod key;
 pub mod metadata;
 pub mod name;
 mod named;
-#[doc(hidden)]
 pub mod network;
 pub mod scope;
 pub mod secret;

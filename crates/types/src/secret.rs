@@ -9,7 +9,6 @@ pub fn is_marked(key: &str) -> bool {
 }
 
 /// A key for the log of a subscriber. Its segments below `secrets` may be the keys of a map.
-#[doc(hidden)]
 pub fn masked(key: &str) -> String {
     let segments: Vec<_> = key.split('/').collect();
     match segments.iter().position(|segment| *segment == SEGMENT) {

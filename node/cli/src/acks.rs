@@ -38,18 +38,17 @@ impl AckOptions {
     pub(crate) async fn note_other_sites(&self, client: &Client) {
         let acks = self.acks.as_deref().and_then(|acks| acks.parse().ok());
         let Some(acks @ (RequiredAcks::Majority | RequiredAcks::All)) = acks else { return };
-        let (others, count) =
-            match tokio::time::timeout(STATUS_TIMEOUT, client.full().cluster()).await {
-                Ok(Ok(status)) if status.sites.len() <= 1 => return,
-                Ok(Err(error)) if error.code() == Some(ErrorCode::SwitchedOff) => return,
-                Ok(Ok(status)) => {
-                    let others = status.sites.iter().filter(|site| !site.is_local());
-                    let names: Vec<&str> = others.map(|site| site.name.as_str()).collect();
-                    (names.join(", "), status.sites.len().to_string())
-                }
-                // The user may lack the scope to read the status.
-                _ => ("other sites, if there are any,".to_owned(), "NUMBER".to_owned()),
-            };
+        let (others, count) = match tokio::time::timeout(STATUS_TIMEOUT, client.cluster()).await {
+            Ok(Ok(status)) if status.sites.len() <= 1 => return,
+            Ok(Err(error)) if error.code() == Some(ErrorCode::SwitchedOff) => return,
+            Ok(Ok(status)) => {
+                let others = status.sites.iter().filter(|site| !site.is_local());
+                let names: Vec<&str> = others.map(|site| site.name.as_str()).collect();
+                (names.join(", "), status.sites.len().to_string())
+            }
+            // The user may lack the scope to read the status.
+            _ => ("other sites, if there are any,".to_owned(), "NUMBER".to_owned()),
+        };
         output::notice(format_args!(
             "--acks {acks} covers only this site: nodes at {others} may not enforce the change yet. \
              `kvs cluster sync --wait` waits until all of them have it, and with --sites {count} a \

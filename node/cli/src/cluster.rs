@@ -9,8 +9,7 @@ pub mod sync;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use kvs_client::NodeMode;
-use kvs_client::full::{ClusterStatus, HealthMode};
+use kvs_client::{ClusterStatus, HealthMode, NodeMode};
 use kvs_system::config::Environment;
 
 use crate::remote::Remote;
@@ -96,12 +95,12 @@ impl Mode {
 impl Leave {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.node_client(environment)?;
-        let before = client.full().cluster().await?;
+        let before = client.cluster().await?;
         let ClusterStatus { name, cluster, .. } = &before;
         let question = format!("{name} will leave cluster {cluster} permanently. Continue?");
         stranded::warn(&client, |member| member.id == before.node).await;
         question::confirm(&client, self.yes || before.departure.is_some(), &question).await?;
-        let mut status = client.full().leave().await?;
+        let mut status = client.leave().await?;
         let mut last_progress = String::new();
         while !status.has_left() {
             if status.departure.is_none() {
@@ -115,7 +114,7 @@ impl Leave {
                 last_progress = progress;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
-            status = client.full().cluster().await?;
+            status = client.cluster().await?;
         }
         if self.remote.json {
             return output::json(&status);
@@ -141,12 +140,12 @@ fn leave_progress(status: &ClusterStatus) -> String {
 impl Upgrade {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.node_client(environment)?;
-        let health = client.full().health().await?;
+        let health = client.health().await?;
         let before = match health.format {
             Some(format) => format,
-            None => client.full().cluster().await?.format,
+            None => client.cluster().await?.format,
         };
-        let status = client.full().upgrade().await?;
+        let status = client.upgrade().await?;
         if status.format == before && is_earlier_release(&health.version) {
             let (name, version) = (&status.name, &health.version);
             return Err(Failure::new(format!(

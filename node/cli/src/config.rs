@@ -5,7 +5,7 @@ pub mod edit;
 use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Subcommand};
-use kvs_client::full::{NodeProblem, Severity};
+use kvs_client::{NodeProblem, Severity};
 use kvs_config::{Effective, POD_FILE, POD_LIVE_FILE, Settings, effective_listing};
 use kvs_system::config::{DEFAULT_FILE, Environment, LoadError, PACKAGED_FILE, Sources, existing};
 use serde_json::Value;

@@ -2,8 +2,7 @@
 
 use clap::Args;
 use futures_util::TryStreamExt as _;
-use kvs_client::PageOptions;
-use kvs_client::full::{Conflict, ConflictVersion};
+use kvs_client::{Conflict, ConflictVersion, PageOptions};
 use kvs_system::config::Environment;
 
 use crate::deploy::ShowSecrets;
@@ -39,7 +38,7 @@ impl Conflicts {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.client(environment).await?;
         let prefix = self.prefix.trim_end_matches('/');
-        let mut conflicts = client.full().conflicts_all(prefix, PageOptions::default());
+        let mut conflicts = client.conflicts_all(prefix, PageOptions::default());
         if self.remote.json {
             while let Some(conflict) = conflicts.try_next().await? {
                 output::json(&conflict)?;

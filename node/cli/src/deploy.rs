@@ -22,7 +22,6 @@ mod document;
 mod exit;
 mod git;
 mod groups;
-#[doc(hidden)]
 pub mod holds;
 mod instance_check;
 mod instance_report;

@@ -8,7 +8,7 @@ use std::pin::pin;
 
 use clap::Args;
 use futures_util::StreamExt as _;
-use kvs_client::full::RefusalReason;
+use kvs_client::RefusalReason;
 use kvs_system::config::Environment;
 use rustix::process::Signal;
 

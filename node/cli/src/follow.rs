@@ -15,8 +15,10 @@ use std::time::Duration;
 use clap::Args;
 use futures_util::{Stream, future::OptionFuture, stream};
 pub(crate) use kvs_client::Selection;
-use kvs_client::full::{Instance, RefusalReason};
-use kvs_client::{Acceptance, ClientError, FollowEvent, Subscriber, SubscriberEvent, WatchUpdate};
+use kvs_client::{
+    Acceptance, ClientError, FollowEvent, Instance, RefusalReason, Subscriber, SubscriberEvent,
+    WatchUpdate,
+};
 use kvs_system::config::Environment;
 use tokio::time::{Instant, sleep_until, timeout_at};
 

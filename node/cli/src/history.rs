@@ -2,9 +2,8 @@
 
 use clap::Args;
 use futures_util::stream::{self, TryStreamExt as _};
-use kvs_client::full::Revision;
 use kvs_client::{
-    Client, ClientError, Condition, Page, PageOptions, RevisionOp, Superseded, Value,
+    Client, ClientError, Condition, Page, PageOptions, Revision, RevisionOp, Superseded, Value,
 };
 use kvs_system::config::Environment;
 use serde::Serialize;
@@ -225,7 +224,7 @@ async fn has_value_of(client: &Client, key: &str, version: Uuid) -> bool {
 pub async fn revisions(client: &Client, key: &str) -> Result<Vec<Revision>, ClientError> {
     let pages = stream::try_unfold(Some(PageOptions::default()), async |page| {
         let Some(page) = page else { return Ok(None) };
-        let Page { items, next } = client.full().history(key, &page).await?;
+        let Page { items, next } = client.history(key, &page).await?;
         let next_page = next.map(|next| PageOptions { after: Some(next), ..page });
         Ok(Some((items, next_page)))
     });

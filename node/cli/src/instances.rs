@@ -3,7 +3,7 @@
 pub(crate) mod roll_call;
 
 use clap::Args;
-use kvs_client::full::{Instance, InstanceState, RollCall, RollCallRequest, UserInstances};
+use kvs_client::{Instance, InstanceState, RollCall, RollCallRequest, UserInstances};
 use kvs_system::config::Environment;
 use kvs_system::text::escaped;
 

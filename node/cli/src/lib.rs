@@ -16,7 +16,6 @@ pub mod local_nodes;
 pub mod output;
 mod past;
 mod problems;
-#[doc(hidden)]
 pub mod question;
 pub mod remote;
 pub mod session;
@@ -48,7 +47,6 @@ pub mod watch;
 pub mod deploy;
 pub mod export;
 pub mod import;
-#[doc(hidden)]
 pub mod instances;
 
 pub mod env;
@@ -57,7 +55,6 @@ mod process;
 pub mod render;
 
 pub mod accounts;
-#[doc(hidden)]
 pub mod login;
 pub mod token;
 pub mod ui;

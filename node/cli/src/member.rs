@@ -1,8 +1,7 @@
 //! `kvs member`.
 
 use clap::{Args, Subcommand};
-use kvs_client::full::{Liveness, PeerStatus};
-use kvs_client::{Client, Member};
+use kvs_client::{Client, Liveness, Member, PeerStatus};
 use kvs_system::config::Environment;
 
 use crate::id_prefix::IdPrefix;
@@ -88,7 +87,7 @@ impl Forget {
         question::confirm(&client, self.yes, &question).await?;
         let mut status = None;
         for node in &nodes {
-            status = Some(client.full().forget(node).await?);
+            status = Some(client.forget(node).await?);
             if !self.remote.json {
                 output::line(format_args!("{node} is no longer a member"))?;
             }
@@ -100,7 +99,7 @@ impl Forget {
 /// The nodes of this site, and what the caller may know of the members at other sites: their names, ids and states.
 async fn all_members(client: &Client) -> Result<Vec<Member>, Failure> {
     let mut members = client.members().await?.members;
-    let peers = client.full().cluster().await.map_or_default(|status| status.peers);
+    let peers = client.cluster().await.map_or_default(|status| status.peers);
     let remote = peers.into_iter().filter(|peer| peer.remote && peer.is_joined());
     members.extend(remote.map(|peer| Member {
         id: peer.id,
@@ -119,7 +118,7 @@ async fn all_members(client: &Client) -> Result<Vec<Member>, Failure> {
 /// The ids of the unreachable members among several of one name. A machine gets a new id whenever it loses its data.
 async fn lost_namesakes(client: &Client, name: &str) -> Vec<String> {
     // A caller who may not read the cluster can still remove a member by its id.
-    let Ok(status) = client.full().cluster().await else { return Vec::new() };
+    let Ok(status) = client.cluster().await else { return Vec::new() };
     let named = || status.other_members().filter(|peer| peer.name.as_deref() == Some(name));
     let is_shared = status.name == name || named().count() > 1;
     // Pods of different sites often have the same names.

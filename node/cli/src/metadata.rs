@@ -106,7 +106,7 @@ impl Stat {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.client(environment).await?;
         let key = self.key.trim_end_matches('/');
-        let metadata = client.full_metadata(key).await?;
+        let metadata = client.metadata(key).await?;
         if self.remote.json {
             return output::json(&metadata);
         }
@@ -115,9 +115,8 @@ impl Stat {
             id.and_then(|id| names.get(&id).cloned()).unwrap_or_else(|| format::or_dash(id))
         };
         let time = |millis| format!("{} ({})", format::relative_time(millis), format::utc(millis));
-        let (acks, sites) = (metadata.acks, metadata.sites);
-        let Metadata { owner, group, mode, ttl, created, updated, expires, uuid, governed_by } =
-            metadata.metadata;
+        let Metadata { owner, group, mode, ttl, acks, sites, governed_by, .. } = metadata;
+        let Metadata { created, updated, expires, uuid, .. } = metadata;
         let inherited = governed_by
             .filter(|governing| governing != key)
             .map(|governing| format!(" (of {})", format::key(&governing)));

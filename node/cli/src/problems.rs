@@ -1,6 +1,6 @@
 //! How the status commands show the problems of a node.
 
-use kvs_client::full::{ClusterStatus, Health};
+use kvs_client::{ClusterStatus, Health};
 
 use crate::{CommandResult, colour, output};
 

@@ -295,7 +295,6 @@ impl Remote {
 }
 
 /// What messages call the node of a client.
-#[doc(hidden)]
 pub fn node_name(client: &Client) -> String {
     match client.base_url().as_str().trim_end_matches('/') {
         SOCKET_URL => "the node".to_owned(),

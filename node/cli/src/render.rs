@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
-use kvs_client::full::RefusalReason;
+use kvs_client::RefusalReason;
 use kvs_system::config::Environment;
 use kvs_system::text;
 use rustix::process::Signal;

@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use clap::Args;
-use kvs_client::full::{Deployment, ProblemCode};
 use kvs_client::{
-    Client, PageOptions, RollbackAction as Action, RollbackItem, RollbackOptions, RollbackPage,
-    RollbackTarget,
+    Client, Deployment, PageOptions, ProblemCode, RollbackAction as Action, RollbackItem,
+    RollbackOptions, RollbackPage, RollbackTarget,
 };
 use kvs_system::config::Environment;
 use kvs_system::text::escaped;
@@ -186,7 +185,7 @@ impl Rollback {
         let again = self.command(&format!("{option} --until {until}"), self.by_timestamp);
         if change + restore + delete > 0 {
             preview.warning.iter().for_each(output::notice);
-            let health = client.full().health().await?;
+            let health = client.health().await?;
             let has_history = health.format >= Some(FORMAT_WITH_LINEAGE);
             if !has_history {
                 output::notice(

@@ -3,7 +3,7 @@
 pub mod report;
 
 use clap::{Args, Subcommand};
-use kvs_client::full::ClusterStatus;
+use kvs_client::ClusterStatus;
 use kvs_system::config::Environment;
 use kvs_types::SiteName;
 
@@ -83,7 +83,7 @@ impl Sites {
 
 impl List {
     async fn run(self, environment: &Environment) -> CommandResult {
-        let status = self.remote.member_client(environment).await?.full().cluster().await?;
+        let status = self.remote.member_client(environment).await?.cluster().await?;
         if self.remote.json {
             return status.sites.iter().try_for_each(output::json);
         }
@@ -98,7 +98,7 @@ impl List {
 impl Leave {
     pub(crate) async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.node_client(environment)?;
-        let status = client.full().cluster().await?;
+        let status = client.cluster().await?;
         let site = status.site.as_ref().ok_or_else(|| {
             Failure::new("this node belongs to no site; it leaves with `kvs cluster remove`")
         })?;
@@ -111,7 +111,7 @@ impl Leave {
         let mut departure = client.leave_site().await?;
         let mut reported = String::new();
         while let Some(&member) = departure.remaining.first() {
-            let progress = leave_progress(&status.called(member), &client.full().cluster().await?);
+            let progress = leave_progress(&status.called(member), &client.cluster().await?);
             if progress != reported && !self.remote.json {
                 output::notice(&progress);
                 reported = progress;

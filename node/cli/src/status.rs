@@ -4,9 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use kvs_client::Client;
-use kvs_client::full::{ClusterStatus, NodeProblem, StreamState};
-use kvs_client::transport::Tls;
+use kvs_client::{Client, ClusterStatus, NodeProblem, StreamState, transport::Tls};
 use kvs_system::config::Environment;
 use kvs_system::daemon::{InstanceName, InstanceRecord, Registry, State};
 use kvs_system::data_dir::SOCKET;
@@ -160,8 +158,8 @@ impl Process {
             return Ok(Self { pid, mode: "starting".to_owned(), ..Self::default() });
         };
         let client = client(record)?;
-        let health = client.full().health().await.ok();
-        let status = client.full().cluster().await.ok();
+        let health = client.health().await.ok();
+        let status = client.cluster().await.ok();
         let problem_texts = problems::texts(health.as_ref(), status.as_ref());
         let (mode, reason, problems) = match health {
             Some(health) => (health.mode, health.reason, health.problems),
@@ -203,7 +201,7 @@ async fn print_nodes_elsewhere(environment: &Environment) -> CommandResult {
     output::line(nodes_elsewhere(environment))?;
     for node in LocalNodes::find(environment).choices() {
         let Some(socket) = node.open_socket() else { continue };
-        let health = remote::connect_socket(&socket, TIMEOUT)?.full().health().await;
+        let health = remote::connect_socket(&socket, TIMEOUT)?.health().await;
         problems::print(Some(&node.name), &problems::texts(health.ok().as_ref(), None))?;
     }
     Ok(())

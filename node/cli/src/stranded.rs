@@ -5,8 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use kvs_client::full::Liveness;
-use kvs_client::{Client, ClientError, Member};
+use kvs_client::{Client, ClientError, Liveness, Member};
 use kvs_system::text::escaped;
 use kvs_system::time::monotonic;
 use reqwest::Url;

@@ -3,8 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use kvs_client::full::{KeyRotation, Token};
-use kvs_client::{Client, NewToken, RotateKeys, WhoAmI};
+use kvs_client::{Client, KeyRotation, NewToken, RotateKeys, Token, WhoAmI};
 use kvs_system::config::{self, DEFAULT_FILE, Environment};
 use kvs_types::name::ROOT_USER;
 use reqwest::Method;
@@ -131,7 +130,7 @@ impl Tokens {
                 if remote.json { output::json(&whoami) } else { print_whoami(&whoami) }
             }
             Action::List(List { user, remote }) => print_tokens(
-                &remote.client(environment).await?.full().tokens(user.as_deref()).await?,
+                &remote.client(environment).await?.tokens(user.as_deref()).await?,
                 &remote,
             ),
             Action::Revoke(revoke) => revoke.run(environment).await,
@@ -151,7 +150,7 @@ impl Create {
         let client = target.client(environment).await?;
         let has_user = user.is_some();
         let is_lasting = ttl.as_deref() == Some("never");
-        let created = client.full().create_token(&NewToken { user, scopes, ttl }).await;
+        let created = client.create_token(&NewToken { user, scopes, ttl }).await;
         let created = created.map_err(|error| {
             let is_about_ttl = error.to_string().contains(" ttl: ");
             let hint = match error.status() {
@@ -275,7 +274,7 @@ async fn note_lagging_members(client: &Client) {
             format::names(&older)
         ));
     }
-    let Ok(Ok(status)) = timeout(STATUS_TIMEOUT, client.full().cluster()).await else { return };
+    let Ok(Ok(status)) = timeout(STATUS_TIMEOUT, client.cluster()).await else { return };
     let absent = status.peers.iter().filter(|peer| peer.is_joined() && !peer.reachable);
     let absent: Vec<_> = absent.map(|peer| status.called(peer.id)).collect();
     if !absent.is_empty() {

@@ -1,7 +1,7 @@
 //! `kvs du` and `kvs quota`.
 
 use clap::{Args, Subcommand};
-use kvs_client::full::{Quota, QuotaRequest};
+use kvs_client::{Quota, QuotaRequest};
 use kvs_config::Size;
 use kvs_system::config::Environment;
 use kvs_system::format::size;

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use kvs_client::{
-    Change, ChangeOp, ChangesQuery, ClientError, FollowEvent, FullChange, Reset, Value, WatchUpdate,
+    Change, ChangeOp, ChangesQuery, ClientError, FollowEvent, Reset, Value, WatchUpdate,
 };
 use kvs_system::config::Environment;
 use serde::Serialize;
@@ -53,8 +53,6 @@ struct ChangeWithValue<'a> {
     #[serde(flatten)]
     change: &'a Change,
     #[serde(skip_serializing_if = "Option::is_none")]
-    order: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     value: Option<Value>,
 }
 
@@ -80,16 +78,9 @@ impl Watch {
             match update {
                 WatchUpdate::Older(older) if !self.resets => output::notice(format_args!(
                     "the node has an older state of {} than was shown; --resets shows it",
-                    format::key(&older.change.key)
+                    format::key(&older.key)
                 )),
-                WatchUpdate::Change(full) | WatchUpdate::Older(full) => {
-                    let FullChange { change, order, mut value, .. } = full;
-                    // Nodes of earlier releases send no values.
-                    if has_values && change.op == ChangeOp::Put && value.is_none() {
-                        value = written_value(&mut subscription, &change).await?;
-                    }
-                    self.print(&change, order, value)?;
-                }
+                WatchUpdate::Change(change) | WatchUpdate::Older(change) => self.print(change)?,
                 WatchUpdate::Reset(reset) => self.print_reset(&reset)?,
                 _ => {}
             }
@@ -105,10 +96,11 @@ impl Watch {
         }
     }
 
-    fn print(&self, change: &Change, order: Option<String>, value: Option<Value>) -> CommandResult {
-        let Change { op, key, uuid, timestamp, .. } = change;
+    fn print(&self, mut change: Change) -> CommandResult {
+        let value = change.value.take();
+        let Change { op, key, uuid, timestamp, .. } = &change;
         if self.remote.json {
-            return output::json(&ChangeWithValue { change, order, value });
+            return output::json(&ChangeWithValue { change: &change, value });
         }
         let value = value.map_or_default(|value| {
             format!("  {}", preview(key, &value, Reveal::all_if(self.values)))
@@ -116,28 +108,6 @@ impl Watch {
         let (time, version, key) = (format::utc(*timestamp), format::id(*uuid), format::key(key));
         output::line(format_args!("{time}  {op:8}  {version}  {key}{value}"))
     }
-}
-
-/// `None` if the node has removed that version since, or cannot return it.
-async fn written_value(
-    subscription: &mut Subscription,
-    change: &Change,
-) -> Result<Option<Value>, Failure> {
-    for _ in 0..VALUE_ATTEMPTS {
-        // The node has announced this version, whatever else it lacks.
-        let client = subscription.connect().await?.with_session_wait(0);
-        let reading = async {
-            match client.get_revision(&change.key, change.uuid).await {
-                Err(error) if needs_new_connection(&error) => Err(error),
-                result => Ok(result.ok().map(|stored| stored.value)),
-            }
-        };
-        match subscription.follow.request(reading).await {
-            Ok(value) => return Ok(value),
-            Err(error) => subscription.endure(error)?,
-        }
-    }
-    Ok(None)
 }
 
 /// Whether another node or a new token may help.

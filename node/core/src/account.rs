@@ -37,10 +37,8 @@ mod tests;
 use thiserror::Error;
 
 pub use self::directory::{Directory, Rights};
-#[doc(hidden)]
 pub use self::generation::Generation;
 pub use self::path::{AccountPath, Revocation, Revoked};
-#[doc(hidden)]
 pub use self::record::TokenDetails;
 pub use self::record::{
     AccountRecord, AccountRecordError, FORMAT, Group, GroupMembership, SigningKey, Token, User,

@@ -30,7 +30,6 @@
 pub mod access;
 pub mod account;
 pub mod audit;
-#[doc(hidden)]
 pub mod bad_values;
 pub mod codec;
 pub mod conflict;

@@ -25,11 +25,9 @@ const MAX_ENCODED_INTERVALS: usize = 32;
 /// The same for all nodes together, though each keeps its last one. A cursor has to fit into a URL or a header.
 const MAX_ENCODED_TOTAL: usize = 96;
 /// A watermark may lie within a batch, whose timestamps are consecutive and can reach into the next millisecond.
-#[doc(hidden)]
 pub const BATCH_SPAN: Duration = Duration::from_millis(2);
 /// A watermark may pass a new key whose latest version is left to the log of a member. If that log has not brought a write by
 /// this time, the member has lost it.
-#[doc(hidden)]
 pub const LOG_DELAY: Duration = Duration::from_mins(1);
 
 /// The tag of a node's checkpoints (`engine/sessions.rs`) from the tag of the node, and the reverse.

@@ -42,7 +42,6 @@ pub fn tolerance(max_clock_drift: Duration) -> Duration {
 
 /// For how long an idle node saves neither its time nor a new proof. A crash can delay deletion by as much, and a cursor can
 /// be as much older than its reader thinks.
-#[doc(hidden)]
 pub fn longest_rest(tombstone_retention: Duration) -> Duration {
     (tombstone_retention / 10).min(Duration::from_mins(30))
 }
@@ -70,14 +69,12 @@ pub struct SavedTime {
 
 impl SavedTime {
     /// The date that a write would have got when this was saved.
-    #[doc(hidden)]
     pub const fn date(&self) -> UnixMillis {
         self.timestamps.dated
     }
 
     /// Whether a `later` state has to be saved: more has happened than that less time than `rest` has passed.
     /// The rest is shorter after a start, so that a node that crashes again and again keeps a fifth of its running time.
-    #[doc(hidden)]
     pub fn is_outdated_by(&self, later: &Self, rest: Duration) -> bool {
         let passed = later.safe.running.saturating_sub(self.safe.running);
         passed >= rest.min(self.uptime * 4)
@@ -170,7 +167,6 @@ impl Timekeeper {
     }
 
     /// Notes the date that the hub of this edge gives its own writes.
-    #[doc(hidden)]
     pub fn note_hub_timestamp(&mut self, timestamp: UnixMillis, uptime: Duration) {
         self.witnesses.hub_timestamps = Some(RunningClock::showing(timestamp, uptime));
     }

@@ -84,7 +84,6 @@ pub struct Claims {
 }
 
 /// [`Claims`] with those that releases up to 0.4 ignore.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AllClaims {
     #[serde(flatten)]
@@ -159,11 +158,9 @@ impl Period {
 pub const MIN_LIFETIME: Duration = Duration::from_secs(1);
 
 /// The lifetime of a token that lasts until it is revoked. It has an end because earlier releases require one.
-#[doc(hidden)]
 pub const LASTING: Duration = Duration::from_hours(36_500 * 24);
 
 /// Whether a token with these dates, from its claims or its record, lasts until it is revoked.
-#[doc(hidden)]
 pub const fn is_lasting(issued_at: UnixSeconds, expires_at: UnixSeconds) -> bool {
     expires_at.0.saturating_sub(issued_at.0) >= LASTING.as_secs()
 }

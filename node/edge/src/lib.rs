@@ -15,7 +15,6 @@ pub mod invitation;
 pub mod message;
 pub mod mirror;
 pub mod receipt;
-#[doc(hidden)]
 pub mod roll_call;
 pub mod status;
 

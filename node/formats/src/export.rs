@@ -42,7 +42,6 @@ pub fn needs_verbatim(name: &str, bytes: &[u8]) -> bool {
 }
 
 /// Whether editors, merge tools or file managers create files with the name that ends this path.
-#[doc(hidden)]
 pub fn is_leftover(path: &str) -> bool {
     let name = path.rsplit('/').next().unwrap_or(path).to_ascii_lowercase();
     ["~", ".bak", ".orig", ".rej", ".swp", ":zone.identifier"].iter().any(|end| name.ends_with(end))

@@ -16,7 +16,6 @@ pub use self::formats::{
     Content, Decimal, Entry, Format, Interrupted, Options, Position, Syntax, is_empty_yaml,
     members, old_boolean, quoted, sops,
 };
-#[doc(hidden)]
 pub use self::formats::{
     Item, Part, References, Selection, checkout_fault, differences, expand_references,
     first_repeated_name, ignored_by_merge, referrers, select, without_comments,
@@ -27,5 +26,4 @@ pub use self::released::{
     Entries, Found, Step, check_checkout, place, read, read_below, repeated_name, steps,
 };
 pub use self::repeats::Repeats;
-#[doc(hidden)]
 pub use self::steps::{KeyWrite, Writes, write_of, writes};

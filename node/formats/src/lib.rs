@@ -1,6 +1,5 @@
 //! The file formats that keys are imported from and exported to, by commands and by the HTTP API.
 
-#[doc(hidden)]
 pub mod diagnostic;
 pub mod export;
 pub mod import;

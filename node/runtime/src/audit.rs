@@ -1,7 +1,6 @@
 //! The tamper-evident log of a running node: records events, signs tree heads, archives old entries and deletes
 //! old archives. [`verify`] checks the log of a stopped node.
 
-#[doc(hidden)]
 pub mod acknowledgement;
 mod active;
 mod limits;

@@ -303,7 +303,6 @@ impl Authenticator {
     }
 
     /// The claim `groups` of a verified token. Only those of `kvs login` have it.
-    #[doc(hidden)]
     pub fn login_groups(&self, token: TokenId) -> Option<Vec<GroupId>> {
         let logins = self.logins.read().unwrap_or_else(PoisonError::into_inner);
         logins.get(&token).map(|(groups, _)| groups.clone())

@@ -34,8 +34,7 @@ use std::io::Read;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use kvs_client::full::{Backup, BackupStatus};
-use kvs_client::{BackupFailure, BackupProgress};
+use kvs_client::{Backup, BackupFailure, BackupProgress, BackupStatus};
 use kvs_config::{Schedule, Settings};
 use kvs_core::UnixMillis;
 use kvs_core::causes::with_causes;
@@ -128,7 +127,6 @@ impl Backups {
     }
 
     /// Applies all settings of backups, or none. A running backup keeps the earlier ones.
-    #[doc(hidden)]
     pub fn reconfigure(&self, new: &Settings) -> Result<(), BackupStorageError> {
         let changed = self.plan.borrow().changed_to(new)?;
         if let Some(plan) = changed {
@@ -183,7 +181,6 @@ impl Backups {
     }
 
     /// As [`Self::find`], but also without those that any node with this storage is pruning. That is never the newest.
-    #[doc(hidden)]
     pub fn find_at(&self, now: UnixMillis) -> Result<Vec<Found>, BackupStorageError> {
         let retention = self.plan.borrow().settings.backup_retention.into();
         let mut found = self.find()?.into_iter();

@@ -2,7 +2,6 @@
 //! [`start`] sets it up; `peer_api.rs` handles the requests of peers.
 
 mod address;
-#[doc(hidden)]
 pub mod audit_heads;
 mod cluster_file;
 mod discovery;
@@ -41,7 +40,6 @@ pub use error::{ClusterError, ReloadError};
 pub use own_file::{
     UnusableFile, check as check_own_file, load as load_own_file, path as own_file_path,
 };
-#[doc(hidden)]
 pub use probe::Probe;
 pub use site_leave::LeaveSiteError;
 pub use site_rejoin::{RejoinSiteError, refusal_of_site};

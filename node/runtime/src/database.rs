@@ -11,7 +11,6 @@ mod open;
 mod pools;
 mod read;
 mod readers;
-#[doc(hidden)]
 pub mod roll_calls;
 pub mod schemas;
 mod short_lists;
@@ -54,7 +53,6 @@ pub use self::disk_monitor::DiskState;
 pub use self::lifecycle::Lifecycle;
 pub use self::open::{Opened, StartDatabaseError};
 pub use self::pools::Pools;
-#[doc(hidden)]
 pub use self::pools::WAITING_UPLOADS;
 pub use self::read::ReadError;
 pub(crate) use self::tasks::purge_without_cluster;
@@ -291,12 +289,10 @@ impl Database {
         &self.deployments
     }
 
-    #[doc(hidden)]
     pub const fn roll_calls(&self) -> &Arc<RollCalls> {
         &self.roll_calls
     }
 
-    #[doc(hidden)]
     pub fn access_changes(&self) -> &AccessChanges {
         &self.access_changes
     }

@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-pub use kvs_client::full::HealthMode;
+pub use kvs_client::HealthMode;
 use kvs_core::engine::{DiskFault, LastContact, Phase, ReplicationStatus};
 use kvs_network::peer::PeerHandler;
 use thiserror::Error;

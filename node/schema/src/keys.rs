@@ -23,7 +23,6 @@ pub struct Keys<'a> {
 
 impl Schema {
     /// Returns up to `limit` violations. As for one value, the check can take a second.
-    #[doc(hidden)]
     pub fn check_keys(&self, keys: &Keys<'_>, limit: usize) -> Vec<Violation> {
         let placeholder = Value::bytes(kvs_client::JSON_CONTENT_TYPE, "{}");
         let unknown = keys.unknown.iter().map(|name| (*name, &placeholder));

@@ -30,7 +30,6 @@ use self::budget::{Effort, Exceeded};
 pub use self::bundle::{BundleError, bundle, bundle_text, bundle_with_files};
 use self::document::{parse_as, parse_json};
 pub use self::key_pattern::KeyPattern;
-#[doc(hidden)]
 pub use self::keys::Keys;
 use self::metered::{Metered, MeteredJson};
 

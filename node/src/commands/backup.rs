@@ -11,8 +11,7 @@ use clap::{Args, Subcommand};
 use kvs_cli::output::{self, Table};
 use kvs_cli::remote::{Remote, node_name};
 use kvs_cli::{CommandResult, Failure, block_on, format, terminal};
-use kvs_client::Client;
-use kvs_client::full::{Backup as BackupView, BackupStatus};
+use kvs_client::{Backup as BackupView, BackupStatus, Client};
 use kvs_system::config::Environment;
 
 pub(super) use self::file::{BackupFile, KeyOptions};
@@ -125,7 +124,7 @@ const fn mark(is_encrypted: bool) -> &'static str {
 async fn wait_for(client: &Client, name: &str) -> Result<BackupStatus, Failure> {
     let progress = terminal::byte_progress();
     loop {
-        let status = client.full().backup_status().await?;
+        let status = client.backup_status().await?;
         let Some(running) = status.running.as_ref().filter(|running| running.name == name) else {
             progress.finish_and_clear();
             return Ok(status);
@@ -137,7 +136,7 @@ async fn wait_for(client: &Client, name: &str) -> Result<BackupStatus, Failure> 
 }
 
 async fn list(remote: &Remote, environment: &Environment) -> CommandResult {
-    let listed = client_of_one_node(remote, environment)?.full().backups().await?;
+    let listed = client_of_one_node(remote, environment)?.backups().await?;
     if remote.json {
         return listed.backups.iter().try_for_each(output::json);
     }
@@ -169,7 +168,7 @@ impl Delete {
 }
 
 async fn print_status(remote: &Remote, environment: &Environment) -> CommandResult {
-    let status = client_of_one_node(remote, environment)?.full().backup_status().await?;
+    let status = client_of_one_node(remote, environment)?.backup_status().await?;
     if remote.json {
         return output::json(&status);
     }

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::path::PathBuf;
 
 use kvs_api::http::server::Tls;
-use kvs_client::full::{NodeProblem, Severity};
+use kvs_client::{NodeProblem, Severity};
 use kvs_config::{PeerTls, Settings};
 use kvs_network::peer::Trust;
 use kvs_runtime::node::edge::{load_invitation, with_named_files};

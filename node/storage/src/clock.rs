@@ -57,7 +57,6 @@ impl NodeClock {
         local::time_row(&self.to_saved())
     }
 
-    #[doc(hidden)]
     pub fn to_saved(&self) -> SavedTime {
         self.read();
         self.with_keeper(|keeper, _| keeper.to_saved())

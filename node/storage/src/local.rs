@@ -201,7 +201,6 @@ pub fn purge_horizon(store: &dyn Read) -> Result<Option<Timestamp>, StoreError> 
 }
 
 /// Whether a record that is not purged was deleted or has expired in this time, without its end. In doubt, there is one.
-#[doc(hidden)]
 pub fn has_absences(store: &dyn Read, from: Timestamp, until: Timestamp) -> bool {
     let (start, end) = (rows::timed(from, &[]), rows::timed(until, &[]));
     from < until && !matches!(store.scan(Column::ByAbsenceTime, &start, &end).next(), Ok(None))

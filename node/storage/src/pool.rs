@@ -15,7 +15,6 @@ use kvs_core::audit::Subject;
 use kvs_system::time::monotonic;
 use tokio::sync::oneshot;
 
-#[doc(hidden)]
 pub use self::sharing::Sharing;
 
 /// For how long a refusal is reported.
@@ -96,7 +95,6 @@ impl Pool {
     }
 
     /// As [`Self::take`]. A step of work that began earlier goes before the requests that its user has made since.
-    #[doc(hidden)]
     pub async fn take_since(&self, user: Subject, amount: usize, since: Option<Instant>) -> Lease {
         let mut lease = self.empty_lease(user);
         if lease.try_grow_to(amount) {
@@ -178,7 +176,6 @@ impl Lease {
     }
 
     /// Whether its user holds the most, and keeps a request waiting: one of another user, or a much smaller one.
-    #[doc(hidden)]
     pub fn is_in_the_way(&self) -> bool {
         let state = self.pool.lock();
         let held = state.held_by(self.user);

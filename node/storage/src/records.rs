@@ -1,6 +1,5 @@
 //! Reads records for clients, with their permissions.
 
-#[doc(hidden)]
 pub mod access_changes;
 mod acl;
 mod changes;
@@ -19,7 +18,6 @@ mod erasure;
 mod hidden;
 mod history;
 mod listing;
-#[doc(hidden)]
 pub mod loads;
 mod meta_keys;
 pub mod mirrored;
@@ -27,7 +25,6 @@ mod page;
 mod past;
 mod past_store;
 mod recent;
-#[doc(hidden)]
 pub mod roll_calls;
 mod search;
 mod subtree;
@@ -48,7 +45,6 @@ pub use crate::store::rows::decode;
 pub use acl::AclContext;
 pub use changes::{Change, KeyFilter, LocalPosition, Operation, TimePosition, TimeRange};
 pub use changes_cursor::{ChangesCursor, ResetCause};
-#[doc(hidden)]
 pub use changes_digest::{DigestCheck, DigestOutcome};
 pub use changes_lists::KeyLists;
 pub use changes_present::Present;

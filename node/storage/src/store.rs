@@ -49,7 +49,6 @@ pub trait Read {
     fn get(&self, column: Column, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError>;
 
     /// As [`Self::get`], for a row that nobody is likely to read again.
-    #[doc(hidden)]
     fn get_once(&self, column: Column, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         self.get(column, key)
     }

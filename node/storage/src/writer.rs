@@ -376,7 +376,6 @@ impl Writer {
         Format::of(self.metrics.format.load(Ordering::Acquire)).unwrap_or(Format::NEWEST)
     }
 
-    #[doc(hidden)]
     pub fn sharing(&self) -> &Sharing {
         &self.sharing
     }

@@ -116,7 +116,6 @@ pub fn variable(name: &str) -> Result<String, std::env::VarError> {
 }
 
 /// Whether this process runs in a pod of Kubernetes, which sets this variable in every container.
-#[doc(hidden)]
 pub fn is_in_kubernetes() -> bool {
     std::env::var_os("KUBERNETES_SERVICE_HOST").is_some()
 }

@@ -125,7 +125,7 @@ mod tests {
     #[test]
     fn libraries_log_only_warnings_and_errors() {
         let info = targets(LogLevel::Info);
-        assert!(info.would_enable("kvs_node::node", &Level::INFO));
+        assert!(info.would_enable("kvs_runtime::node", &Level::INFO));
         assert!(!info.would_enable("hyper", &Level::INFO));
         assert!(info.would_enable("hyper", &Level::WARN));
         assert!(!targets(LogLevel::Error).would_enable("hyper", &Level::WARN));

@@ -5,8 +5,10 @@ mod hardware;
 use std::fs;
 use std::process::Command;
 
-use kvs_node::storage::store::{RocksOptions, RocksStore};
-use kvs_node::storage::{digest, local};
+use kvs_storage::{
+    digest, local,
+    store::{RocksOptions, RocksStore},
+};
 
 use crate::support::{Machine, one_line, stderr, wait};
 

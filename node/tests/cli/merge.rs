@@ -2,9 +2,10 @@
 
 use kvs_core::Timestamp;
 use kvs_core::engine::{BootstrapProgress, Cause, StartOver};
-use kvs_node::storage::local::start_over;
-use kvs_node::storage::store::rows::local::BOOTSTRAP;
-use kvs_node::storage::store::{Batch, Column, Flush, RocksOptions, RocksStore, Store as _};
+use kvs_storage::{
+    local::start_over,
+    store::{Batch, Column, Flush, RocksOptions, RocksStore, Store as _, rows::local::BOOTSTRAP},
+};
 
 use crate::cli::growth::start;
 use crate::support::{Machine, stderr, stdout, wait};

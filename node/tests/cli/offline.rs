@@ -1,7 +1,7 @@
 //! Commands that need no node.
 
 use kvs_core::{Key, Superseded};
-use kvs_node::storage::planted_conflict;
+use kvs_storage::planted_conflict;
 use serde_json::Value;
 
 use crate::support::{Machine, NO_AUTH, one_line, stdout, text, wait};

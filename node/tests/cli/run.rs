@@ -2,7 +2,7 @@
 
 use std::process::Stdio;
 
-use kvs_node::storage::store::{Batch, Column, Flush, RocksOptions, RocksStore, Store as _, rows};
+use kvs_storage::store::{Batch, Column, Flush, RocksOptions, RocksStore, Store as _, rows};
 use rustix::process::Signal;
 
 use crate::support::{

@@ -3,9 +3,11 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use kvs_core::{Command, Key, RecordId};
-use kvs_node::storage::store::{Flush, RocksOptions, RocksStore};
-use kvs_node::storage::writer::{Applier, RevisionLimits, Write};
-use kvs_node::storage::{local, planted_conflict};
+use kvs_storage::{
+    local, planted_conflict,
+    store::{Flush, RocksOptions, RocksStore},
+    writer::{Applier, RevisionLimits, Write},
+};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 

@@ -18,7 +18,7 @@ pub(super) const DAY: i64 = 24 * HOUR;
 /// Waits until these are all of a node's problems with clocks, and returns their causes.
 pub(super) async fn until_clock_problems(node: &Client, codes: &[&str]) -> String {
     wait::until(&format!("the problems are {codes:?}"), async || {
-        let all = node.full().health().await.unwrap().problems;
+        let all = node.health().await.unwrap().problems;
         let all = all.iter().flatten().map(|one| (one.code.as_str(), one.cause.as_str()));
         let (found, causes): (Vec<_>, String) = all
             .filter(|(code, _)| code.starts_with("clock") || code.starts_with("timestamps"))
@@ -290,7 +290,7 @@ async fn a_member_with_timestamps_years_ahead_harms_no_other_and_can_join_again_
     clock.set(0);
 
     let second = clock.home.start();
-    let refuses = |status: &kvs_client::full::ClusterStatus| {
+    let refuses = |status: &kvs_client::ClusterStatus| {
         status
             .peers
             .iter()

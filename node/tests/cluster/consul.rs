@@ -1,6 +1,6 @@
 //! Clients of Consul in a cluster: they can use any node.
 
-use kvs_client::full::ClusterStatus;
+use kvs_client::ClusterStatus;
 use reqwest::Response;
 use tokio::time::timeout;
 

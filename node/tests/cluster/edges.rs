@@ -337,7 +337,7 @@ async fn a_disabled_edge_is_locked_out_and_keeps_what_it_has() {
         .unwrap();
     hub.put("catalog/a", "2").await;
     until_error(&edge, "disabled").await;
-    assert!(edge.client().full().health().await.unwrap().reason.unwrap().contains("its hub"));
+    assert!(edge.client().health().await.unwrap().reason.unwrap().contains("its hub"));
     assert_eq!(edge.text("catalog/a").await.unwrap(), "1");
     hub.until_listed(|edge| edge.state == "disabled").await;
     for (node, line) in

@@ -36,7 +36,7 @@ impl Store {
 
     /// The next steps of the problems with this code.
     async fn advice(&self, code: &str) -> Vec<String> {
-        let health = administrator(&self.clock.home).full().health().await.unwrap();
+        let health = administrator(&self.clock.home).health().await.unwrap();
         let problems = health.problems.unwrap().into_iter();
         problems.filter(|one| one.code == code).map(|one| one.next_step).collect()
     }

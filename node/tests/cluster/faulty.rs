@@ -1,6 +1,6 @@
 //! Three nodes that are killed, stopped, wiped and isolated at random, and whose clocks jump.
 
-use kvs_client::full::ClusterStatus;
+use kvs_client::ClusterStatus;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use serde::Serialize;

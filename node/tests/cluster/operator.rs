@@ -4,9 +4,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kvs_client::full::{ClusterStatus, Duties, DutyOrder, DutyRequest};
 use kvs_client::{
-    BackupStarted, BackupStatus, Client, ClusterFile, CreatedToken, RelayAnswer, RelayRequest,
+    BackupStarted, BackupStatus, Client, ClusterFile, ClusterStatus, CreatedToken, Duties,
+    DutyOrder, DutyRequest, RelayAnswer, RelayRequest,
 };
 use kvs_network::peer::{
     Credentials, PeerClient, PeerConnection, PeerError, PeerLimits, PeerMetrics, PeerName,

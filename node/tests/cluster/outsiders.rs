@@ -97,7 +97,7 @@ async fn a_node_of_another_cluster_at_a_reused_address_is_not_mistaken_for_the_m
     other.put("theirs", "1").await;
     first.put("ours", "1").await;
     second.wait_for_value("ours", "1").await;
-    let down = |status: &kvs_client::full::ClusterStatus| {
+    let down = |status: &kvs_client::ClusterStatus| {
         status.peers.iter().any(|peer| peer.id == id && !peer.reachable)
     };
     first.wait_for_status("that the third is unreachable", down).await;

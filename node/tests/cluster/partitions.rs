@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use kvs_client::full::ClusterStatus;
+use kvs_client::ClusterStatus;
 
 use crate::support::{
     Network, PORT, PartitionedSite, Process, Site, all_connected, all_converged, wait,

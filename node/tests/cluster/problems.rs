@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kvs_node::node::problems::Code;
+use kvs_runtime::node::problems::Code;
 
 use crate::support::{Home, Site, all_connected};
 
@@ -14,7 +14,7 @@ fn the_manual_lists_every_code_with_its_severity() {
     let rows = section.lines().filter_map(|line| line.strip_prefix("| `")?.split_once("` | "));
     let listed: BTreeSet<_> =
         rows.map(|(code, rest)| (code, rest.split(' ').next().unwrap())).collect();
-    let codes = Code::KNOWN.iter().map(|code| (code.name(), code.severity().name())).collect();
+    let codes = Code::ALL.iter().map(|code| (code.name(), code.severity().name())).collect();
     let differing: Vec<_> = listed.symmetric_difference(&codes).collect();
     assert!(differing.is_empty(), "{differing:?}");
 }

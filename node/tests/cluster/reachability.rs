@@ -1,6 +1,6 @@
 //! Networks that are broken in part: replication goes on where it can, and the status names the cause.
 
-use kvs_client::full::ClusterStatus;
+use kvs_client::ClusterStatus;
 use rand::rngs::StdRng;
 
 use crate::support::{Home, Network, PEER_PORT, Process, Seed, Site, all_connected, noise};

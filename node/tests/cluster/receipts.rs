@@ -1,7 +1,7 @@
 //! Which nodes confirm a deployment.
 
 use kvs_client::{BatchItem, Delivery, DeploymentRequest};
-use kvs_node::storage::records::deployments::DeploymentRecords;
+use kvs_storage::records::deployments::DeploymentRecords;
 
 use super::batches::copy_version;
 use crate::support::{

@@ -2,8 +2,7 @@
 
 use std::net::SocketAddr;
 
-use kvs_client::full::ClusterStatus;
-use kvs_client::{ClientError, Drained, MetadataPatch};
+use kvs_client::{ClientError, ClusterStatus, Drained, MetadataPatch};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 

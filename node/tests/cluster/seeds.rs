@@ -5,7 +5,7 @@ use crate::support::{Home, PEER_PORT, PORT, Process, Site, all_connected, kvs, w
 /// Waits until the reason in `/health` has all these words.
 async fn reason_has(node: &Process, words: &[&str]) {
     let has = async || {
-        let health = node.client().full().health().await.map_err(|error| error.to_string())?;
+        let health = node.client().health().await.map_err(|error| error.to_string())?;
         let reason = health.reason.unwrap_or_default();
         if words.iter().all(|word| reason.contains(word)) { Ok(()) } else { Err(reason) }
     };
@@ -82,7 +82,7 @@ async fn a_member_that_is_cut_off_names_the_seed_that_it_has_lost() {
     let site = Site::new();
     let [staying, lost] = site.cluster::<2>("").map(|home| home.start());
     all_connected(&[&staying, &lost]).await;
-    assert_eq!(staying.client().full().health().await.unwrap().reason, None);
+    assert_eq!(staying.client().health().await.unwrap().reason, None);
     lost.kill();
     let seed = format!("{}:{PORT} (peer port", site.ip(2));
     reason_has(&staying, &["it reaches no other member", &seed]).await;

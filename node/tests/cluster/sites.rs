@@ -10,8 +10,7 @@ mod revocations;
 
 use std::time::Duration;
 
-use kvs_client::full::ClusterStatus;
-use kvs_client::{ClusterFile, PageOptions, Value};
+use kvs_client::{ClusterFile, ClusterStatus, PageOptions, Value};
 use kvs_load::proxy::Line;
 use rand::RngExt as _;
 use rand::rngs::StdRng;

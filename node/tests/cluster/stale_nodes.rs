@@ -5,8 +5,7 @@
 use std::fs;
 use std::net::SocketAddr;
 
-use kvs_client::full::ClusterStatus;
-use kvs_client::{ClientError, WatchEvent};
+use kvs_client::{ClientError, ClusterStatus, WatchEvent};
 
 use super::disks::until_not_ready;
 use crate::support::{

@@ -1,7 +1,7 @@
 //! No node gives up its data because of what a peer says: clusters that grow, stores that were founded apart, nodes that
 //! lose their disk, and nodes that have left.
 
-use kvs_client::full::ClusterStatus;
+use kvs_client::ClusterStatus;
 
 use crate::support::{
     Home, PORT, Process, Site, all_connected, all_converged, all_ready, kvs, problem, wait,

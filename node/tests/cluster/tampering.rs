@@ -7,12 +7,10 @@ use kvs_core::Timestamp;
 use kvs_core::UnixMillis;
 use kvs_core::audit::{Entry, SignedTreeHead, TreeHead};
 use kvs_core::engine::{Cause, StartOver};
-use kvs_node::storage::audit_log::{
-    Appender, EntryContent, LogReader, NodeKey, ResumePoint, layout,
-};
-use kvs_node::storage::local;
-use kvs_node::storage::store::{
-    Batch, Column, Flush, Read as _, RocksOptions, RocksStore, Store as _,
+use kvs_storage::{
+    audit_log::{Appender, EntryContent, LogReader, NodeKey, ResumePoint, layout},
+    local,
+    store::{Batch, Column, Flush, Read as _, RocksOptions, RocksStore, Store as _},
 };
 
 use crate::support::{Home, Process, Site, all_connected, all_converged, kvs, wait};

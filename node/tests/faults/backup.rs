@@ -4,9 +4,8 @@ use std::path::{Path, PathBuf};
 use std::process::Output;
 
 use kvs_client::{BackupStatus, Client, Value};
-use kvs_node::backup::storage::Folder;
-use kvs_node::backup::{self, Progress};
-use kvs_node::storage::store::{Column, RocksOptions, RocksStore};
+use kvs_runtime::backup::{self, Progress, storage::Folder};
+use kvs_storage::store::{Column, RocksOptions, RocksStore};
 use rand::RngExt as _;
 
 use crate::faults::small_disk::{self, Ballast};

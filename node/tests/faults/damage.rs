@@ -5,7 +5,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 use kvs_client::{BatchItem, BatchOutcome, Client, ClientError, Convergence, TreeOptions};
-use kvs_node::storage::store::{Batch, Column, Flush, RocksOptions, RocksStore, Store as _, rows};
+use kvs_storage::store::{Batch, Column, Flush, RocksOptions, RocksStore, Store as _, rows};
 
 use crate::support::{
     Disk, DiskFault, Home, Process, SMALL_FILES, Seed, Site, TwoSites, all_converged, json, noise,
@@ -192,7 +192,7 @@ async fn damage_is_a_problem_until_the_file_is_intact_again() {
     let node = home.start_ready().await;
     assert!(node.client().tree("k", &TreeOptions::default()).await.is_err());
     let is_shown = async |node: &Process| {
-        let health = node.client().full().health().await.unwrap();
+        let health = node.client().health().await.unwrap();
         assert_eq!(health.convergence, Some(Convergence::Converging));
         let name = table.file_name().unwrap().to_str().unwrap();
         assert!(health.problems.unwrap()[0].cause.contains(name));
@@ -261,7 +261,7 @@ async fn a_damaged_member_is_ready_only_while_no_other_is_and_hinders_none() {
     second.put("z", "1").await;
     let new = empty.start();
     let stalls = async || {
-        let health = new.client().full().health().await;
+        let health = new.client().health().await;
         health.is_ok_and(|health| format!("{:?}", health.problems).contains("member is damaged"))
     };
     wait::until("a new node says why it has stalled", stalls).await;

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use kvs_client::{BatchItem, BatchOutcome, BatchResult, Client, PageOptions, Stored};
 use kvs_core::digest::DigestKey;
-use kvs_node::storage::digest::{self, Digest};
-use kvs_node::storage::store::rows::local;
-use kvs_node::storage::store::{Column, Read as _, RocksOptions, RocksStore, Store as _};
+use kvs_storage::{
+    digest::{self, Digest},
+    store::{Column, Read as _, RocksOptions, RocksStore, Store as _, rows::local},
+};
 use kvs_system::time::monotonic;
 
 use crate::support::{Allowance, Ledger, Lost};

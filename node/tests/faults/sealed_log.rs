@@ -5,9 +5,11 @@ use std::collections::BTreeSet;
 use futures_util::future::join_all;
 use kvs_client::{Client, Value};
 use kvs_core::audit::Event;
-use kvs_node::audit::verify::{self, VerifyOptions};
-use kvs_node::storage::audit_log::LogReader;
-use kvs_node::storage::store::{RocksOptions, RocksStore};
+use kvs_runtime::audit::verify::{self, VerifyOptions};
+use kvs_storage::{
+    audit_log::LogReader,
+    store::{RocksOptions, RocksStore},
+};
 use rand::RngExt as _;
 use tokio::sync::watch;
 use uuid::Uuid;

@@ -1,7 +1,7 @@
 //! The routes of the tamper-evident log.
 
 use kvs_core::audit::tree::{Hash, leaf_hash, verify_consistency, verify_inclusion};
-use kvs_node::storage::audit_log::{bytes_of, from_hex};
+use kvs_storage::audit_log::{bytes_of, from_hex};
 use serde_json::Value;
 
 use crate::harness::TestNode;

@@ -1,7 +1,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use kvs_node::http::{ROUTES, document};
+use kvs_api::http::{ROUTES, document};
 use serde_json::Value;
 
 use crate::harness::TestNode;

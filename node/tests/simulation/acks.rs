@@ -5,7 +5,7 @@ use std::time::Duration;
 use kvs_core::engine::Phase;
 use kvs_core::id::NodeTag;
 use kvs_core::{Head, Key, RecordId};
-use kvs_node::storage::store::Store as _;
+use kvs_storage::store::Store as _;
 use rand::RngExt as _;
 
 use crate::ledger;

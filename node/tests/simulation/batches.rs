@@ -14,9 +14,11 @@ use kvs_core::{
     Body, Command, Condition, ContentType, Head, Key, NodeId, RecordId, Timestamp, Value,
     VersionId, codec,
 };
-use kvs_node::storage::records::roll_calls::{Call, MarkerPosition};
-use kvs_node::storage::store::{Column, Read as _};
-use kvs_node::storage::writer::Write;
+use kvs_storage::{
+    records::roll_calls::{Call, MarkerPosition},
+    store::{Column, Read as _},
+    writer::Write,
+};
 use rand::RngExt as _;
 use uuid::Uuid;
 

@@ -9,7 +9,7 @@ use kvs_core::engine::Phase;
 use kvs_core::{
     Body, Command, ContentType, Head, Key, Kind, Prefix, RecordId, Value, VersionId, codec,
 };
-use kvs_node::storage::store::{Column, Read as _};
+use kvs_storage::store::{Column, Read as _};
 use rand::RngExt as _;
 use uuid::Uuid;
 

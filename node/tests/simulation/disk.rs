@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 
 use kvs_core::engine::DiskFault;
-use kvs_node::storage::store::{
+use kvs_storage::store::{
     Batch, Cached, Column, DiskSpace, Flush, MemoryStore, OwnedRow, Read, Replaced, RowIterator,
     Store, StoreError,
 };

@@ -9,8 +9,10 @@ use kvs_core::{
     Body, BodyKind, Command, Condition, ContentType, Expiry, Key, NodeId, RecordId, Rejection,
     Value, Version, VersionId,
 };
-use kvs_node::storage::local::{cluster, start_over};
-use kvs_node::storage::writer::{Applied, Write, WriteError};
+use kvs_storage::{
+    local::{cluster, start_over},
+    writer::{Applied, Write, WriteError},
+};
 use rand::RngExt as _;
 use uuid::Uuid;
 

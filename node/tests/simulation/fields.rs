@@ -16,8 +16,10 @@ use kvs_core::{
     Body, Command, ContentType, Format, GroupId, Key, Meta, Mode, Rank, RecordId, ScopeSet,
     UnixMillis, UserId, Value, VersionId, codec,
 };
-use kvs_node::storage::store::{Column, Read as _};
-use kvs_node::storage::writer::{Applied, Write};
+use kvs_storage::{
+    store::{Column, Read as _},
+    writer::{Applied, Write},
+};
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use serde_json::Value as Json;

@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use kvs_core::{Command, Format, Key, RecordId, Timestamp, VersionId};
-use kvs_node::storage::local::cluster;
-use kvs_node::storage::store::Store as _;
+use kvs_storage::{local::cluster, store::Store as _};
 use rand::RngExt as _;
 use uuid::Uuid;
 

@@ -5,8 +5,10 @@ use std::sync::Arc;
 
 use kvs_core::codec;
 use kvs_core::{Head, Rank, RecordId, Timestamp, VersionId};
-use kvs_node::storage::local::{self, cluster};
-use kvs_node::storage::store::{Column, Read};
+use kvs_storage::{
+    local::{self, cluster},
+    store::{Column, Read},
+};
 
 use crate::disk::Disk;
 

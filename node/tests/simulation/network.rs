@@ -10,7 +10,7 @@ use kvs_core::engine::{Input, LogPosition, Phase, RequestId, needs_engine};
 use kvs_core::wire::{
     Frame, Hello, PeerRequest, PeerResponse, PeerRoute, Refusal, SCAN_PROTOCOL, VersionBatch,
 };
-use kvs_node::storage::writer::LogPart;
+use kvs_storage::writer::LogPart;
 use rand::RngExt as _;
 
 use crate::links::pair;

@@ -16,14 +16,15 @@ use kvs_core::session::Holdings;
 use kvs_core::timekeeper::{self, Reading, SavedTime, Timekeeper};
 use kvs_core::wire::{EncodedVersion, LogPosition, PeerRequest};
 use kvs_core::{Format, NodeId, Timestamp, UnixMillis, VersionId};
-use kvs_node::cluster::replication::log_stream::read_log;
-use kvs_node::cluster::replication::{Commit, NodeHost};
-use kvs_node::storage::digest::{self, Digest};
-use kvs_node::storage::local::{self, Identity, InitialState, LogEpochs, cluster};
-use kvs_node::storage::records::{ChangesCursor, LocalPosition, Present};
-use kvs_node::storage::store::{Batch, Column, Flush, OwnedRow, Read as _, Store, rows};
-use kvs_node::storage::writer::{
-    Applier, LogPart, Outcome, RecentWrites, RevisionLimits, SubmitError, Write, WriteResult,
+use kvs_runtime::cluster::replication::{Commit, NodeHost, log_stream::read_log};
+use kvs_storage::{
+    digest::{self, Digest},
+    local::{self, Identity, InitialState, LogEpochs, cluster},
+    records::{ChangesCursor, LocalPosition, Present},
+    store::{Batch, Column, Flush, OwnedRow, Read as _, Store, rows},
+    writer::{
+        Applier, LogPart, Outcome, RecentWrites, RevisionLimits, SubmitError, Write, WriteResult,
+    },
 };
 use uuid::Uuid;
 

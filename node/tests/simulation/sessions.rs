@@ -9,7 +9,7 @@ use kvs_core::engine::{Host as _, Input, Phase};
 use kvs_core::id::NodeTag;
 use kvs_core::session::{ClientSession, Needed, Session};
 use kvs_core::{Head, Key, RecordId};
-use kvs_node::storage::store::Store as _;
+use kvs_storage::store::Store as _;
 use rand::RngExt as _;
 
 use crate::ledger;

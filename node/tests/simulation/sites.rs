@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kvs_core::engine::{Input, Phase, SiteConnection};
 use kvs_core::{Body, Command, ContentType, Key, RecordId, Timestamp, Value, VersionId};
-use kvs_node::storage::writer::Write;
+use kvs_storage::writer::Write;
 use rand::{Rng as _, RngExt as _};
 use uuid::Uuid;
 

@@ -13,8 +13,10 @@ use std::time::Duration;
 use kvs_core::engine::{Cause, Input, Phase, StartOver};
 use kvs_core::wire::{PeerRequest, PeerResponse};
 use kvs_core::{Format, NodeId, Timestamp};
-use kvs_node::storage::local::{self, cluster, start_over};
-use kvs_node::storage::store::{Batch, Column, Flush, Read as _, Store as _, StoreError};
+use kvs_storage::{
+    local::{self, cluster, start_over},
+    store::{Batch, Column, Flush, Read as _, Store as _, StoreError},
+};
 use rand::RngExt as _;
 
 use crate::disk::Disk;

@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use kvs_core::engine::Phase;
 use kvs_core::{Body, Command, Condition, ContentType, Expiry, Key, RecordId, Value, VersionId};
-use kvs_node::storage::store::{Column, Read as _};
-use kvs_node::storage::writer::Write;
+use kvs_storage::{
+    store::{Column, Read as _},
+    writer::Write,
+};
 use rand::RngExt as _;
 use uuid::Uuid;
 

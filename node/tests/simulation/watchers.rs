@@ -10,11 +10,13 @@ use std::time::Duration;
 use kvs_client::VersionDigest;
 use kvs_core::engine::Phase;
 use kvs_core::{Head, Key, NodeId, Prefix, RecordId, VersionId};
-use kvs_node::storage::caller::Caller;
-use kvs_node::storage::records::roll_calls::MarkerPosition;
-use kvs_node::storage::records::{
-    Change, Changes, ChangesCursor, Cursor as _, DigestCheck, DigestOutcome, KeyLists, MetaKeys,
-    Operation, Present, SharedChange, SharedProgress, View,
+use kvs_storage::{
+    caller::Caller,
+    records::{
+        Change, Changes, ChangesCursor, Cursor as _, DigestCheck, DigestOutcome, KeyLists,
+        MetaKeys, Operation, Present, SharedChange, SharedProgress, View,
+        roll_calls::MarkerPosition,
+    },
 };
 use rand::RngExt as _;
 

@@ -10,7 +10,7 @@ use kvs_core::engine::{Effect, Input, Now, Phase, ReplicationStatus, Report, Req
 use kvs_core::timekeeper::Reading;
 use kvs_core::wire::{PeerResponse, PeerRoute};
 use kvs_core::{Format, Key, NodeId, RecordId, SiteName, UnixMillis};
-use kvs_node::storage::store::Store as _;
+use kvs_storage::store::Store as _;
 use rand::rngs::StdRng;
 use rand::{Rng as _, RngExt as _, SeedableRng as _};
 

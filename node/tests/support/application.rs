@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use kvs_client::full::{Instance, RefusalReason};
 use kvs_client::{
-    Acceptance, Client, Endpoint, Endpoints, Follow, Selection, Subscriber, SubscriberEvent,
+    Acceptance, Client, Endpoint, Endpoints, Follow, Instance, RefusalReason, Selection,
+    Subscriber, SubscriberEvent,
 };
 use tokio::sync::oneshot;
 use tokio_util::task::AbortOnDropHandle;

@@ -1,7 +1,6 @@
 //! Requests to running nodes, and waits for their state.
 
-use kvs_client::full::{ClusterStatus, NodeProblem};
-use kvs_client::{BatchItem, Client, ClientError, Stored, Value};
+use kvs_client::{BatchItem, Client, ClientError, ClusterStatus, NodeProblem, Stored, Value};
 use serde_json::value::RawValue;
 
 use super::{DEADLINE, Process, wait};
@@ -49,7 +48,7 @@ impl Process {
 
     /// Nothing while it does not answer.
     pub(crate) async fn problems(&self) -> Option<Vec<NodeProblem>> {
-        self.client().full().health().await.ok()?.problems
+        self.client().health().await.ok()?.problems
     }
 
     pub(crate) async fn wait_for_problem(&self, code: &str) -> NodeProblem {

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use kvs_client::full::ClusterStatus;
+use kvs_client::ClusterStatus;
 use kvs_load::proxy::{Line, Proxy};
 
 use super::{Home, Process, Site, all_converged, all_ready, wait};

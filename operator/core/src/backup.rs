@@ -127,7 +127,6 @@ pub fn rejected(why: &str) -> KvsBackupStatus {
 
 /// The same, unless the last request was refused for the same reason. Each request is recorded in the status, so asking until
 /// the node accepts would write without end.
-#[doc(hidden)]
 pub fn refused(before: &KvsBackupStatus, why: String, now: UnixMillis) -> KvsBackupStatus {
     if before.message.as_ref().is_some_and(|last| is_same_text(last, &why)) {
         failed(before, why + "; " + RETRY, now)

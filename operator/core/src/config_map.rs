@@ -23,7 +23,6 @@ use crate::ready::ReadyCondition;
 
 pub use self::object::{HASH, ObjectStep, Store, check_type, data_of, next, release};
 pub use self::status::{Deployed, deployed_status, status};
-#[doc(hidden)]
 pub use self::status::{is_new_refusal, is_unready, next_check};
 pub use self::timestamps::{Position, Timestamps};
 pub use self::writers::{SiteDeployment, other_owner, other_writer};
@@ -91,14 +90,12 @@ pub fn poll_interval(objects: usize) -> Duration {
 }
 
 /// Interval for trying again while so many are [unready](is_unready). All together try about 20 times a second at most.
-#[doc(hidden)]
 pub fn retry_interval(unready: usize) -> Duration {
     Duration::from_secs(u64::try_from(unready / 20).unwrap_or(u64::MAX).clamp(5, 60))
 }
 
 /// Interval for planning files again although neither they nor their keys have changed, which finds changes of schemas, modes
 /// and quotas. Each plan takes a process, so all folders together get one a second.
-#[doc(hidden)]
 pub fn plan_interval(folders: usize) -> Duration {
     Duration::from_secs(u64::try_from(folders).unwrap_or(u64::MAX).max(60))
 }

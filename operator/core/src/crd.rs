@@ -51,7 +51,6 @@ pub use self::state::{
 pub(crate) use self::state::{LastBackup, Summary};
 pub use self::storage::{Bootstrap, FromBackup, Retain, Storage};
 pub use self::teams::{Declared, DeclaredKind, Group, Quota};
-#[doc(hidden)]
 pub use self::user::SecretMetadata;
 pub use self::user::{KvsUser, KvsUserSpec, KvsUserStatus, ServiceAccountName, UserToken};
 

@@ -24,7 +24,6 @@ pub mod build;
 pub mod compare;
 
 pub mod status;
-#[doc(hidden)]
 pub mod unchanged;
 
 pub mod backup;

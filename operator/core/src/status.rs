@@ -27,12 +27,10 @@ use crate::plan::{BlockedReason, BlockedStep, Plan, failures};
 use crate::{forecast, quantity};
 
 pub use self::access::AccessReport;
-#[doc(hidden)]
 pub use self::backups::{BackupReport, MemberBackups};
 pub use self::conditions::{is_out_of_sync, recorded_store, unobserved, warnings};
 pub use self::links::is_unlinked;
 pub use self::problems::keep_measurements;
-#[doc(hidden)]
 pub use self::summary::{state, with_summary};
 
 /// Maximum number of planned steps in the status.

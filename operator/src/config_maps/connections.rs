@@ -8,9 +8,8 @@ use std::time::Duration;
 use futures_util::{Stream, stream};
 use kube::ResourceExt as _;
 use kube::runtime::reflector::{ObjectRef, Store};
-use kvs_client::full::Instance;
 use kvs_client::{
-    Acceptance, Client, ClientError, Follow, FollowEvent, Subscriber, SubscriberEvent,
+    Acceptance, Client, ClientError, Follow, FollowEvent, Instance, Subscriber, SubscriberEvent,
 };
 use kvs_operator_core::config_map::{self, Timestamps, USER};
 use kvs_operator_core::crd::{ConfigSource, KvsConfigMap, Site};

@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use kube::ResourceExt as _;
-use kvs_client::full::{Delivery, DeploymentWriter};
-use kvs_client::{Client, ClientError, ErrorCode};
+use kvs_client::{Client, ClientError, Delivery, DeploymentWriter, ErrorCode};
 use kvs_operator_core::config_map::{self, SiteDeployment};
 use kvs_operator_core::crd::{DeploymentStatus, KvsConfigMap, Site};
 use kvs_operator_core::ready::ReadyCondition;
@@ -34,7 +33,7 @@ pub(super) async fn delivery(
     client: &Client,
     prefix: &str,
 ) -> Result<Option<Delivery>, ClientError> {
-    match client.full().delivery(prefix, None, true).await {
+    match client.delivery(prefix, None, true).await {
         Err(error)
             if matches!(error.code(), Some(ErrorCode::KeyMalformed | ErrorCode::NoRoute)) =>
         {

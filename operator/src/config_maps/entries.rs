@@ -1,8 +1,10 @@
 //! `source: configMap`: writes each entry of an object to a key, in one deployment wherever that is possible.
 
 use kvs_cli::deploy::new_id;
-use kvs_client::full::{Delivery, DeploymentKind, DeploymentRequest};
-use kvs_client::{BatchItem, BatchOutcome, Client, ClientError, ErrorCode};
+use kvs_client::{
+    BatchItem, BatchOutcome, Client, ClientError, Delivery, DeploymentKind, DeploymentRequest,
+    ErrorCode,
+};
 use kvs_formats::import::sops;
 use kvs_operator_core::config_map::{self, Copied, Deployed, KeyChanges, Values};
 use kvs_operator_core::crd::KvsConfigMap;
@@ -122,7 +124,7 @@ impl Writer<'_> {
             ..DeploymentRequest::default()
         };
         self.guard.check()?;
-        match self.client.full().deploy(&self.map.spec.prefix, &request).await {
+        match self.client.deploy(&self.map.spec.prefix, &request).await {
             Ok(_) => Ok(None),
             Err(error) if is_obstacle(&error) => {
                 self.check(

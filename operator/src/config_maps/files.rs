@@ -81,7 +81,7 @@ impl Applier {
                 Outcome::Equal { deployment, changed, .. }
                     if *changed || *deployment != delivery.current =>
                 {
-                    let after = node.full().delivery(prefix, deployment.as_deref(), false).await?;
+                    let after = node.delivery(prefix, deployment.as_deref(), false).await?;
                     reversals::record_reverted(ctx, map, &node, [&delivery, &after]).await;
                     delivery = after;
                 }

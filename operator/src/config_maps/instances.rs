@@ -1,8 +1,7 @@
 //! How a `KvsConfigMap` appears in a roll call. It vouches for its object, and not for the pods that use it.
 
 use kube::ResourceExt as _;
-use kvs_client::Acceptance;
-use kvs_client::full::{Instance, RefusalReason};
+use kvs_client::{Acceptance, Instance, RefusalReason};
 use kvs_operator_core::crd::{ConfigSource, KvsConfigMap};
 use kvs_types::UnixMillis;
 
@@ -51,7 +50,7 @@ pub(super) fn describe(
 
 #[cfg(test)]
 mod tests {
-    use kvs_client::full::{CONFIG_MAPS_USER, InstanceState};
+    use kvs_client::{CONFIG_MAPS_USER, InstanceState};
     use kvs_operator_core::config_map::USER;
     use kvs_operator_core::ready::ReadyCondition;
     use serde_json::json;

@@ -2,8 +2,7 @@
 
 use kube::runtime::events::EventType;
 use kvs_cli::deploy::holds;
-use kvs_client::full::{Delivery, Deployment, Reversal, ReversalRequest};
-use kvs_client::{BatchItem, Client};
+use kvs_client::{BatchItem, Client, Delivery, Deployment, Reversal, ReversalRequest};
 use kvs_operator_core::crd::KvsConfigMap;
 use kvs_operator_core::ready::ReadyCondition;
 
@@ -32,10 +31,7 @@ pub(super) async fn check(
         return Ok(false);
     };
     let ask = async |items: &[BatchItem]| {
-        client
-            .full()
-            .check_reversals(&map.spec.prefix, &ReversalRequest { items: items.to_vec() })
-            .await
+        client.check_reversals(&map.spec.prefix, &ReversalRequest { items: items.to_vec() }).await
     };
     if items.is_empty() {
         return Ok(!ask(&[]).await?.ended.is_empty());
@@ -69,7 +65,7 @@ pub(super) async fn record_reverted(
     // The files may have taken a direct write over, so only the keys that were written count.
     let mut overwritten = Vec::new();
     if !before.drifted_keys.is_empty()
-        && let Ok(details) = client.full().deployment(&written.prefix, Some(&written.id)).await
+        && let Ok(details) = client.deployment(&written.prefix, Some(&written.id)).await
     {
         overwritten.extend(details.changes.into_iter().map(|change| change.key));
         overwritten.retain(|key| before.drifted_keys.contains(key));

@@ -95,8 +95,8 @@ impl Keys {
         while let Some(after) = next {
             let query = ChangesQuery::new([&map.spec.prefix]).after(Some(&after));
             let page = client.poll_changes(&query, None, 0).await?;
-            for full in page.items.iter().filter(|full| full.change.op == ChangeOp::Put) {
-                deleted.remove(&full.change.key);
+            for change in page.items.iter().filter(|change| change.op == ChangeOp::Put) {
+                deleted.remove(&change.key);
             }
             next = page.next;
         }

@@ -4,8 +4,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use http::Method;
-use kvs_client::full::{DutyOrder, DutyRequest};
-use kvs_client::{ErrorCode, Page, Problem, RelayAnswer, RelayRequest};
+use kvs_client::{DutyOrder, DutyRequest, ErrorCode, Page, Problem, RelayAnswer, RelayRequest};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -1,7 +1,7 @@
 //! What is wrong with a node, in its own words.
 
-use kvs_client::full::{
-    self, ClusterStatus, Duties, PeerStatus, Phase, ProblemCode, Severity, Stops,
+use kvs_client::{
+    ClusterStatus, Duties, NodeProblem, PeerStatus, Phase, ProblemCode, Severity, Stops,
 };
 use kvs_operator_core::observed::{Effect, NodeProblem};
 use kvs_operator_core::text::truncate;
@@ -55,7 +55,7 @@ fn has_disk_fault(duties: &Duties) -> bool {
 fn fault(duties: &Duties) -> Option<String> {
     let all = duties.problems.as_ref().filter(|_| duties.departure.is_none())?;
     let lacks_peer = all.iter().any(|one| one.node.is_some());
-    let needs_person = |one: &&full::NodeProblem| match one.code() {
+    let needs_person = |one: &&NodeProblem| match one.code() {
         // Restarts and scaling cause the first two, and the others are a client's.
         // One team must not fail the health check of a cluster that all share.
         ProblemCode::Waiting
@@ -86,7 +86,7 @@ fn not_ready(status: &ClusterStatus, duties: &Duties) -> Option<String> {
 
 /// Only members of the same site count.
 fn not_replicating(status: &ClusterStatus, duties: &Duties) -> Option<String> {
-    let listed = |all: &[full::NodeProblem], peer: &PeerStatus| {
+    let listed = |all: &[NodeProblem], peer: &PeerStatus| {
         let found =
             all.iter().find(|one| one.node == Some(peer.id) && one.stops() != Stops::Nothing);
         found.map(|one| one.cause.clone())

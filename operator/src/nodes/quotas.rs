@@ -1,7 +1,7 @@
 //! Requests about quotas. The prefix of all keys is `/`.
 
 use http::Method;
-use kvs_client::full::{Quota, QuotaRequest};
+use kvs_client::{Quota, QuotaRequest};
 
 use super::{ApiError, NodeApi, encoded};
 

@@ -1,6 +1,6 @@
 //! Sites and links in the status of a node.
 
-use kvs_client::full::{ClusterStatus, LinkStatus, PeerStatus, Phase, SiteStatus};
+use kvs_client::{ClusterStatus, LinkStatus, PeerStatus, Phase, SiteStatus};
 use kvs_operator_core::crd::{Link, OtherSite};
 use kvs_operator_core::observed::ObservedSites;
 use kvs_operator_core::text::truncate;

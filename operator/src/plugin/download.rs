@@ -8,8 +8,7 @@ use std::time::Duration;
 use clap::Args;
 use futures_util::TryStreamExt as _;
 use kube::ResourceExt;
-use kvs_client::Client;
-use kvs_client::full::Backup;
+use kvs_client::{Backup, Client};
 use kvs_operator_core::crd::KvsCluster;
 use kvs_system::draft::{Draft, PRIVATE, Survives};
 use tokio::signal::unix::{SignalKind, signal};
@@ -90,7 +89,7 @@ impl Download {
         let http = tunnel.http().read_timeout(READ_TIMEOUT).build();
         let http = http.map_err(|error| PluginError::Failed(error.to_string()))?;
         let client = Client::with_http(&tunnel.url, tunnel.token.as_deref(), http)?;
-        let listed = client.full().backups().await?;
+        let listed = client.backups().await?;
         match listed.backups.into_iter().find(|backup| backup.name == self.backup) {
             Some(Backup { damaged: Some(why), .. }) => {
                 Err(PluginError::Failed(format!("it is damaged: {why}")))

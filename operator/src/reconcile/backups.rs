@@ -1,7 +1,7 @@
 //! Asks the nodes about their backups.
 
 use futures_util::future::join_all;
-use kvs_client::full::BackupStatus;
+use kvs_client::BackupStatus;
 use kvs_operator_core::status::{BackupReport, MemberBackups};
 use kvs_operator_core::text::truncate;
 

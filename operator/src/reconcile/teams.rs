@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use kube::runtime::events::EventType;
-use kvs_client::Group;
-use kvs_client::full::{Quota, QuotaRequest};
+use kvs_client::{Group, Quota, QuotaRequest};
 use kvs_operator_core::crd::{Declared, DeclaredKind};
 use kvs_operator_core::ready::ReadyCondition;
 use kvs_operator_core::teams::{self, Outcomes, Setting, TeamStep};

@@ -185,8 +185,8 @@ impl Command {
 async fn next(follow: &mut Follow) -> Outcome {
     loop {
         let (op, key, value) = match follow.next().await? {
-            WatchUpdate::Change(full) | WatchUpdate::Older(full) => {
-                (full.change.op.as_str(), full.change.key, full.value.map(plain))
+            WatchUpdate::Change(change) | WatchUpdate::Older(change) => {
+                (change.op.as_str(), change.key, change.value.map(plain))
             }
             WatchUpdate::Reset(_) => ("reset", String::new(), None),
             WatchUpdate::CaughtUp => ("caught-up", String::new(), None),

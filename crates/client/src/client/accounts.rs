@@ -7,12 +7,11 @@ use reqwest::{Method, Url};
 use serde::de::DeserializeOwned;
 use uuid::Uuid;
 
-use super::node::FullClient;
 use super::{Client, add_parameter, with_json};
-use crate::full::{self, GroupReference};
 use crate::{
-    ClientError, CreatedToken, ErrorCode, Explanation, Group, GroupMember, GroupPatch, NewAccount,
-    NewToken, Page, RotateKeys, RotatedKeys, Token, TokenKey, User, UserPatch, WhoAmI,
+    ClientError, CreatedToken, ErrorCode, Explanation, Group, GroupMember, GroupPatch,
+    GroupReference, NewAccount, NewToken, Page, RotateKeys, RotatedKeys, Token, TokenKey, User,
+    UserPatch, WhoAmI,
 };
 
 /// The most items of a page.
@@ -143,7 +142,9 @@ impl Client {
 
     /// Lists all tokens, or those of one user.
     pub async fn tokens(&self, user: Option<&str>) -> Result<Vec<Token>, ClientError> {
-        self.all_pages(self.tokens_url(user)).await
+        let mut url = self.route("api/tokens");
+        add_parameter(&mut url, "user", user);
+        self.all_pages(url).await
     }
 
     /// Revokes a token.
@@ -153,10 +154,7 @@ impl Client {
     }
 
     /// Revokes all tokens of a user, also those that the node has no record of.
-    pub async fn revoke_tokens_of(
-        &self,
-        user: &str,
-    ) -> Result<crate::full::RevokedTokens, ClientError> {
+    pub async fn revoke_tokens_of(&self, user: &str) -> Result<crate::RevokedTokens, ClientError> {
         self.call(self.request(Method::DELETE, self.account_url("users", &[user, "tokens"]))).await
     }
 
@@ -168,12 +166,6 @@ impl Client {
     /// Creates a new key that signs tokens. This requires all scopes.
     pub async fn rotate_keys(&self, rotate: RotateKeys) -> Result<RotatedKeys, ClientError> {
         self.call(with_json(self.request(Method::POST, self.route("api/keys")), &rotate)?).await
-    }
-
-    fn tokens_url(&self, user: Option<&str>) -> Url {
-        let mut url = self.route("api/tokens");
-        add_parameter(&mut url, "user", user);
-        url
     }
 
     fn account_url(&self, kind: &str, names: &[&str]) -> Url {
@@ -197,18 +189,6 @@ impl Client {
                 return Ok(items);
             }
         }
-    }
-}
-
-impl FullClient<'_> {
-    /// See [`Client::create_token`].
-    pub async fn create_token(self, token: &NewToken) -> Result<full::CreatedToken, ClientError> {
-        self.0.call(with_json(self.0.request(Method::POST, self.0.tokens_url(None)), token)?).await
-    }
-
-    /// See [`Client::tokens`].
-    pub async fn tokens(self, user: Option<&str>) -> Result<Vec<full::Token>, ClientError> {
-        self.0.all_pages(self.0.tokens_url(user)).await
     }
 }
 

@@ -119,7 +119,7 @@ impl Client {
         add_parameter(&mut url, "limit", limit);
         add_parameter(&mut url, "wait", (wait_seconds > 0).then(|| format!("{wait_seconds}s")));
         let mut page: PolledChanges = self.get_json(url).await?;
-        page.items.retain(|item| query.includes(&item.change.key));
+        page.items.retain(|item| query.includes(&item.key));
         Ok(page)
     }
 }

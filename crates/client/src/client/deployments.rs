@@ -1,14 +1,13 @@
 //! Deployments and their delivery.
 
 use reqwest::{Method, Url};
-use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::node::FullClient;
 use super::{Client, add_parameter, with_json};
 use crate::{
     ClientError, Delivery, Deployment, DeploymentDetails, DeploymentPatch, DeploymentPreview,
-    DeploymentRequest, DeploymentState, Page, PageOptions, full,
+    DeploymentRequest, DeploymentState, Page, PageOptions, Reversal, ReversalReport,
+    ReversalRequest,
 };
 
 impl Client {
@@ -89,29 +88,42 @@ impl Client {
         id: Option<&str>,
         verify: bool,
     ) -> Result<Delivery, ClientError> {
-        self.get_delivery(prefix, id, verify).await
+        let mut url = self.deployment_url(prefix, "_delivery", id)?;
+        add_parameter(&mut url, "verify", verify.then_some(true));
+        self.get_json(url).await
+    }
+
+    /// Finds out which rollbacks and undos a planned deployment would reverse. This writes nothing, and needs only the
+    /// permission to read.
+    pub async fn check_reversals(
+        &self,
+        prefix: &str,
+        request: &ReversalRequest,
+    ) -> Result<ReversalReport, ClientError> {
+        let url = self.below_url(prefix, "_reversals")?;
+        self.call(with_json(self.request(Method::POST, url), request)?).await
+    }
+
+    /// Ends the hold of the rollback or undo with this id, or else all holds of the prefix. Returns those that it has ended.
+    pub async fn lift_holds(
+        &self,
+        prefix: &str,
+        id: Option<&str>,
+    ) -> Result<Vec<Reversal>, ClientError> {
+        let url = self.deployment_url(prefix, "_holds", id)?;
+        let lifted: Page<_> = self.call(self.request(Method::DELETE, url)).await?;
+        Ok(lifted.items)
     }
 
     async fn post_deployment<T: DeserializeOwned>(
         &self,
         prefix: &str,
-        request: &(impl Serialize + Sync),
+        request: &DeploymentRequest,
         is_dry_run: bool,
     ) -> Result<T, ClientError> {
         let mut url = self.deployment_url(prefix, "_deployments", None)?;
         add_parameter(&mut url, "dry_run", is_dry_run.then_some(true));
         self.call(with_json(self.request(Method::POST, url), request)?).await
-    }
-
-    async fn get_delivery<T: DeserializeOwned>(
-        &self,
-        prefix: &str,
-        id: Option<&str>,
-        verify: bool,
-    ) -> Result<T, ClientError> {
-        let mut url = self.deployment_url(prefix, "_delivery", id)?;
-        add_parameter(&mut url, "verify", verify.then_some(true));
-        self.get_json(url).await
     }
 
     fn deployment_url(
@@ -123,75 +135,5 @@ impl Client {
         let mut url = self.below_url(prefix, action)?;
         add_parameter(&mut url, "id", id);
         Ok(url)
-    }
-}
-
-impl FullClient<'_> {
-    /// See [`Client::deploy`].
-    pub async fn deploy(
-        self,
-        prefix: &str,
-        request: &full::DeploymentRequest,
-    ) -> Result<full::Deployment, ClientError> {
-        self.0.post_deployment(prefix, request, false).await
-    }
-
-    /// See [`Client::preview_deployment`].
-    pub async fn preview_deployment(
-        self,
-        prefix: &str,
-        request: &full::DeploymentRequest,
-    ) -> Result<DeploymentPreview, ClientError> {
-        self.0.post_deployment(prefix, request, true).await
-    }
-
-    /// See [`Client::deployments`].
-    pub async fn deployments(
-        self,
-        prefix: &str,
-        page: &PageOptions,
-    ) -> Result<Page<full::Deployment>, ClientError> {
-        self.0.get_json(self.0.page_url(prefix, "_deployments", page)?).await
-    }
-
-    /// See [`Client::deployment`].
-    pub async fn deployment(
-        self,
-        prefix: &str,
-        id: Option<&str>,
-    ) -> Result<full::DeploymentDetails, ClientError> {
-        self.0.get_json(self.0.deployment_url(prefix, "_deployment", id)?).await
-    }
-
-    /// See [`Client::delivery`].
-    pub async fn delivery(
-        self,
-        prefix: &str,
-        id: Option<&str>,
-        verify: bool,
-    ) -> Result<full::Delivery, ClientError> {
-        self.0.get_delivery(prefix, id, verify).await
-    }
-
-    /// Finds out which rollbacks and undos a planned deployment would reverse. This writes nothing, and needs only the
-    /// permission to read.
-    pub async fn check_reversals(
-        self,
-        prefix: &str,
-        request: &full::ReversalRequest,
-    ) -> Result<full::ReversalReport, ClientError> {
-        let url = self.0.below_url(prefix, "_reversals")?;
-        self.0.call(with_json(self.0.request(Method::POST, url), request)?).await
-    }
-
-    /// Ends the hold of the rollback or undo with this id, or else all holds of the prefix. Returns those that it has ended.
-    pub async fn lift_holds(
-        self,
-        prefix: &str,
-        id: Option<&str>,
-    ) -> Result<Vec<full::Reversal>, ClientError> {
-        let url = self.0.deployment_url(prefix, "_holds", id)?;
-        let lifted: Page<_> = self.0.call(self.0.request(Method::DELETE, url)).await?;
-        Ok(lifted.items)
     }
 }

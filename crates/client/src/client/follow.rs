@@ -26,7 +26,7 @@ use super::servers::{SECOND, Servers};
 use super::watch::Received;
 use super::watch::copying::{Opening, Preferences, Start};
 use crate::{
-    ChangesQuery, ClientError, Endpoint, Endpoints, ErrorClass, ErrorCode, FullChange, Selection,
+    Change, ChangesQuery, ClientError, Endpoint, Endpoints, ErrorClass, ErrorCode, Selection,
     Watch, WatchUpdate,
 };
 
@@ -70,7 +70,7 @@ pub enum FollowEvent {
     /// The changes since the last such event, for [`Follow::watch_settled`]. There may be none.
     Settled {
         /// In the order in which they were received.
-        changes: Vec<FullChange>,
+        changes: Vec<Change>,
         /// Whether all changes so far have every atomic batch whole. If not, the node has had no proof for 10 seconds.
         is_whole: bool,
     },

@@ -6,9 +6,8 @@ use futures_util::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
 use reqwest::Url;
 use serde::de::DeserializeOwned;
 
-use super::node::FullClient;
 use super::{Client, add_parameter};
-use crate::{Change, ClientError, Conflict, ListItem, NestedTree, Page, Revision, TreeItem, full};
+use crate::{Change, ClientError, Conflict, ListItem, NestedTree, Page, Revision, TreeItem};
 
 /// Selects a page of a list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -199,13 +198,9 @@ impl Client {
         key: &str,
         options: &PageOptions,
     ) -> Result<Page<Revision>, ClientError> {
-        self.get_json(self.history_url(key, options)?).await
-    }
-
-    fn history_url(&self, key: &str, page: &PageOptions) -> Result<Url, ClientError> {
         let mut url = self.sub_url(key, "_history")?;
-        page.apply(&mut url);
-        Ok(url)
+        options.apply(&mut url);
+        self.get_json(url).await
     }
 
     pub(super) fn page_url(
@@ -232,22 +227,6 @@ impl Client {
             Ok(Some((page.items, (client, next))))
         });
         pages.map_ok(|items| stream::iter(items.into_iter().map(Ok))).try_flatten().boxed()
-    }
-}
-
-impl FullClient<'_> {
-    /// See [`Client::conflicts_all`].
-    pub fn conflicts_all(self, prefix: &str, options: PageOptions) -> Items<full::Conflict> {
-        self.0.pages(self.0.page_url(prefix, "_conflicts", &options))
-    }
-
-    /// See [`Client::history`].
-    pub async fn history(
-        self,
-        key: &str,
-        options: &PageOptions,
-    ) -> Result<Page<full::Revision>, ClientError> {
-        self.0.get_json(self.0.history_url(key, options)?).await
     }
 }
 

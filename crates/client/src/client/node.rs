@@ -6,12 +6,13 @@
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use reqwest::header::CONTENT_TYPE;
-use reqwest::{Method, RequestBuilder, Response, StatusCode, Url};
+use reqwest::{Method, Response, StatusCode, Url};
 
 use super::{Client, add_parameter, failure, with_json};
 use crate::{
-    AuditHead, AuditPage, BUILD_PROFILE_HEADER, BackupStarted, BackupStatus, Backups, ClientError,
-    ClusterStatus, Drained, ForgetRequest, Health, Members, Merged, ModeRequest, NodeMode, full,
+    AcknowledgeRequest, AcknowledgedRewrite, AuditHead, AuditPage, BUILD_PROFILE_HEADER,
+    BackupStarted, BackupStatus, Backups, ClientError, ClusterStatus, Drained, ForgetRequest,
+    ForgetSiteRequest, Health, Members, Merged, ModeRequest, NodeMode, SiteDeparture,
 };
 
 /// The entries of the audit log to read.
@@ -27,62 +28,7 @@ pub struct AuditOptions {
     pub proofs: bool,
 }
 
-/// The requests of [`Client`] with the same names, whose responses have [all fields of this release](full).
-#[derive(Clone, Copy, Debug)]
-pub struct FullClient<'a>(pub(super) &'a Client);
-
-impl FullClient<'_> {
-    /// See [`Client::health`].
-    pub async fn health(self) -> Result<full::Health, ClientError> {
-        self.0.get_json(self.0.route("health")).await
-    }
-
-    /// See [`Client::backups`].
-    pub async fn backups(self) -> Result<full::Backups, ClientError> {
-        self.0.get_json(self.0.route("api/backups")).await
-    }
-
-    /// See [`Client::backup_status`].
-    pub async fn backup_status(self) -> Result<full::BackupStatus, ClientError> {
-        self.0.get_json(self.0.route("api/backup/status")).await
-    }
-
-    /// See [`Client::cluster`].
-    pub async fn cluster(self) -> Result<full::ClusterStatus, ClientError> {
-        self.0.get_json(self.0.route("cluster")).await
-    }
-
-    /// See [`Client::sync`].
-    pub async fn sync(self) -> Result<full::ClusterStatus, ClientError> {
-        self.post("cluster/sync").await
-    }
-
-    /// See [`Client::leave`].
-    pub async fn leave(self) -> Result<full::ClusterStatus, ClientError> {
-        self.post("cluster/leave").await
-    }
-
-    /// See [`Client::forget`].
-    pub async fn forget(self, node: &str) -> Result<full::ClusterStatus, ClientError> {
-        self.0.call(self.0.forget_request(node)?).await
-    }
-
-    /// See [`Client::upgrade`].
-    pub async fn upgrade(self) -> Result<full::ClusterStatus, ClientError> {
-        self.post("cluster/upgrade").await
-    }
-
-    async fn post(self, route: &str) -> Result<full::ClusterStatus, ClientError> {
-        self.0.call(self.0.request(Method::POST, self.0.route(route))).await
-    }
-}
-
 impl Client {
-    /// Makes requests whose responses have the fields that later releases added.
-    pub const fn full(&self) -> FullClient<'_> {
-        FullClient(self)
-    }
-
     /// Reads the health of the node. It has more fields for callers that can read the cluster.
     pub async fn health(&self) -> Result<Health, ClientError> {
         self.get_json(self.route("health")).await
@@ -162,7 +108,7 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Problem`] unless it has left its cluster, or reaches a store that was founded apart.
-    pub async fn rejoin(&self) -> Result<full::ClusterStatus, ClientError> {
+    pub async fn rejoin(&self) -> Result<ClusterStatus, ClientError> {
         self.call(self.request(Method::POST, self.route("cluster/rejoin"))).await
     }
 
@@ -187,12 +133,8 @@ impl Client {
     /// # Errors
     /// [`ClientError::Problem`] if there is no such member, or it is reachable.
     pub async fn forget(&self, node: &str) -> Result<ClusterStatus, ClientError> {
-        self.call(self.forget_request(node)?).await
-    }
-
-    fn forget_request(&self, node: &str) -> Result<RequestBuilder, ClientError> {
         let request = self.request(Method::POST, self.route("cluster/forget"));
-        with_json(request, &ForgetRequest { node: node.to_owned() })
+        self.call(with_json(request, &ForgetRequest { node: node.to_owned() })?).await
     }
 
     /// Makes all members of the node's site leave the cluster permanently. Returns once they have left, or after some
@@ -200,7 +142,7 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Problem`] if the site cannot hand its data over, or other sites depend on it.
-    pub async fn leave_site(&self) -> Result<full::SiteDeparture, ClientError> {
+    pub async fn leave_site(&self) -> Result<SiteDeparture, ClientError> {
         self.call(self.request(Method::POST, self.route("cluster/site/leave"))).await
     }
 
@@ -209,7 +151,7 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Problem`] unless another site refuses the store of this one, and no link works.
-    pub async fn rejoin_site(&self) -> Result<full::ClusterStatus, ClientError> {
+    pub async fn rejoin_site(&self) -> Result<ClusterStatus, ClientError> {
         self.call(self.request(Method::POST, self.route("cluster/site/rejoin"))).await
     }
 
@@ -217,9 +159,9 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Problem`] if there is no such site, or it is reachable.
-    pub async fn forget_site(&self, site: &str) -> Result<full::ClusterStatus, ClientError> {
+    pub async fn forget_site(&self, site: &str) -> Result<ClusterStatus, ClientError> {
         let request = self.request(Method::POST, self.route("cluster/site/forget"));
-        self.call(with_json(request, &full::ForgetSiteRequest { site: site.to_owned() })?).await
+        self.call(with_json(request, &ForgetSiteRequest { site: site.to_owned() })?).await
     }
 
     /// Upgrades the data format of the cluster, if there is a newer one.
@@ -305,14 +247,12 @@ impl Client {
     /// [`ClientError::Problem`] unless this node reports that log as rewritten, and reaches the member.
     pub async fn acknowledge_rewrite(&self, node: &str) -> Result<(), ClientError> {
         let request = self.request(Method::POST, self.route("api/audit/acknowledgements"));
-        let body = full::AcknowledgeRequest { node: node.to_owned() };
+        let body = AcknowledgeRequest { node: node.to_owned() };
         self.send(with_json(request, &body)?).await.map(drop)
     }
 
     /// Lists the node's evidence of the rewrites that were acknowledged.
-    pub async fn acknowledged_rewrites(
-        &self,
-    ) -> Result<Vec<full::AcknowledgedRewrite>, ClientError> {
+    pub async fn acknowledged_rewrites(&self) -> Result<Vec<AcknowledgedRewrite>, ClientError> {
         Ok(self.get_json::<crate::Page<_>>(self.route("api/audit/acknowledgements")).await?.items)
     }
 }

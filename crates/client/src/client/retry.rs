@@ -10,9 +10,8 @@ use reqwest::{
 use uuid::Uuid;
 
 use super::Client;
-use crate::full::BatchRequest;
 use crate::transport::TlsFault;
-use crate::{BatchItem, ClientError, ErrorCode, Problem, SESSION_INVALID};
+use crate::{BatchItem, BatchRequest, ClientError, ErrorCode, Problem, SESSION_INVALID};
 
 /// The [`Problem::kind`] if no node has responded in time. Nothing was written. Its status is 503.
 pub const UNAVAILABLE: &str = "urn:kvs:client:unavailable";

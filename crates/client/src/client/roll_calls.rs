@@ -6,32 +6,30 @@ use std::time::Duration;
 use reqwest::Method;
 use tokio::time::timeout;
 
-use super::node::FullClient;
 use super::{Client, add_parameter, with_json};
-use crate::ClientError;
-use crate::full::{Instance, InstanceState, RollCall, RollCallAnswer, RollCallRequest};
+use crate::{ClientError, Instance, InstanceState, RollCall, RollCallAnswer, RollCallRequest};
 
 /// A node that lacks the roll call waits this long for it.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 const FAILED_START_TIMEOUT: Duration = Duration::from_secs(1);
 
-impl FullClient<'_> {
+impl Client {
     /// Asks the subscribers at, above and below a prefix whether they have accepted its present values. The result has no
     /// answers yet.
     pub async fn start_roll_call(
-        self,
+        &self,
         prefix: &str,
         request: &RollCallRequest,
     ) -> Result<RollCall, ClientError> {
-        let url = self.0.below_url(prefix, "_roll-calls")?;
-        self.0.call(with_json(self.0.request(Method::POST, url), request)?).await
+        let url = self.below_url(prefix, "_roll-calls")?;
+        self.call(with_json(self.request(Method::POST, url), request)?).await
     }
 
     /// Reads what a roll call has found so far. Repeat this until it is [complete](RollCall::complete), for up to eight seconds.
-    pub async fn roll_call(self, prefix: &str, id: &str) -> Result<RollCall, ClientError> {
-        let mut url = self.0.below_url(prefix, "_roll-calls")?;
+    pub async fn roll_call(&self, prefix: &str, id: &str) -> Result<RollCall, ClientError> {
+        let mut url = self.below_url(prefix, "_roll-calls")?;
         add_parameter(&mut url, "id", Some(id));
-        self.0.get_json(url).await
+        self.get_json(url).await
     }
 }
 

@@ -3,8 +3,7 @@
 use reqwest::Method;
 
 use super::{Client, with_json};
-use crate::full::SignInRequest;
-use crate::{ClientError, SignIns, SignedIn};
+use crate::{ClientError, SignInRequest, SignIns, SignedIn};
 
 impl Client {
     #[doc(hidden)]

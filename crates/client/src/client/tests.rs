@@ -361,6 +361,8 @@ async fn metadata_is_read_and_changed_in_part() {
         expires: None,
         uuid: None,
         governed_by: None,
+        acks: None,
+        sites: None,
     };
     let answer = ResponseTemplate::new(200).set_body_json(&metadata);
     Mock::given(method("GET"))
@@ -458,6 +460,8 @@ fn change(key: &str, cursor: &str) -> Change {
         origin: UUID,
         expires: None,
         cursor: cursor.into(),
+        order: None,
+        value: None,
     }
 }
 

@@ -3,8 +3,7 @@
 use reqwest::Method;
 
 use super::{Client, with_json};
-use crate::full::{Quota, QuotaRequest, UsageReport};
-use crate::{ClientError, Page};
+use crate::{ClientError, Page, Quota, QuotaRequest, UsageReport};
 
 impl Client {
     /// What a prefix and its `limit` largest children take. The node reads the whole prefix for that.

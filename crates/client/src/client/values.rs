@@ -15,9 +15,8 @@ use super::{
     with_json, with_json_as,
 };
 use crate::{
-    BatchItem, BatchRequest, BatchResponse, BatchResult, ClientError, ErrorCode, FullMetadata,
-    FullMetadataPatch, JSON_CONTENT_TYPE, Metadata, MetadataPatch, RestoreRequest, Stored,
-    TransferRequest, Transferred, Value, Written,
+    BatchItem, BatchRequest, BatchResponse, BatchResult, ClientError, ErrorCode, JSON_CONTENT_TYPE,
+    Metadata, MetadataPatch, RestoreRequest, Stored, TransferRequest, Transferred, Value, Written,
 };
 
 /// The content type of RFC 7396.
@@ -299,21 +298,6 @@ impl Client {
         self.call(with_json(request, patch)?).await
     }
 
-    /// Reads the metadata that applies to a key or prefix, with the fields that later releases added.
-    pub async fn full_metadata(&self, key: &str) -> Result<FullMetadata, ClientError> {
-        self.get_json(self.below_url(key, "_metadata")?).await
-    }
-
-    /// Like [`Self::patch_metadata`], with the fields that later releases added.
-    pub async fn patch_full_metadata(
-        &self,
-        key: &str,
-        patch: &FullMetadataPatch,
-    ) -> Result<FullMetadata, ClientError> {
-        let request = self.request(Method::PATCH, self.below_url(key, "_metadata")?);
-        self.call(with_json(request, patch)?).await
-    }
-
     /// Executes up to 1,000 operations, each atomic on its own. Returns their results in the same order.
     ///
     /// # Errors
@@ -344,7 +328,7 @@ impl Client {
         items: Vec<BatchItem>,
     ) -> Result<Vec<BatchResult>, ClientError> {
         let request = self.request(Method::POST, self.route("kv/_batch"));
-        let body = crate::full::BatchRequest { items, atomic: true };
+        let body = BatchRequest { items, atomic: true };
         let response = self.call::<BatchResponse>(with_json(request, &body)?).await;
         Ok(response.map_err(explain_older_node)?.items)
     }
@@ -358,7 +342,7 @@ impl Client {
         add_parameter(&mut url, "dry_run", dry_run.then_some(true));
         let request = self.request(Method::POST, url);
         let response: BatchResponse =
-            self.call(with_json(request, &BatchRequest { items })?).await?;
+            self.call(with_json(request, &BatchRequest { items, atomic: false })?).await?;
         Ok(response.items)
     }
 }

@@ -17,7 +17,7 @@ use self::shown::{Novelty, Shown};
 use super::{Client, add_parameter, content_type, seconds, via};
 use crate::transport::Via;
 use crate::{
-    Change, ChangesQuery, ClientError, FullChange, HEARTBEAT_HEADER, Reset, SESSION_INVALID,
+    Change, ChangesQuery, ClientError, HEARTBEAT_HEADER, Reset, SESSION_INVALID,
     sse::{Event, Parser},
 };
 
@@ -48,10 +48,10 @@ pub enum WatchEvent {
 #[non_exhaustive]
 pub enum WatchUpdate {
     /// A key changed.
-    Change(FullChange),
+    Change(Change),
     /// A change that follows a reset, and is older than one of its key before the reset: the node lacks that one, or it was
     /// lost. [`Watch::next`] returns it like any other change.
-    Older(FullChange),
+    Older(Change),
     /// See [`WatchEvent::Reset`].
     Reset(Reset),
     /// All keys have been sent, after [`ChangesQuery::START`] or a reset. Nodes of earlier releases do not report this.
@@ -157,8 +157,8 @@ impl Watch {
     pub async fn next(&mut self) -> Option<Result<WatchEvent, ClientError>> {
         loop {
             match self.next_update().await? {
-                Ok(WatchUpdate::Change(full) | WatchUpdate::Older(full)) => {
-                    return Some(Ok(WatchEvent::Change(full.change)));
+                Ok(WatchUpdate::Change(change) | WatchUpdate::Older(change)) => {
+                    return Some(Ok(WatchEvent::Change(change)));
                 }
                 Ok(WatchUpdate::Reset(reset)) => return Some(Ok(WatchEvent::Reset(reset))),
                 Ok(WatchUpdate::CaughtUp | WatchUpdate::CutOff(_) | WatchUpdate::InContact) => {}
@@ -378,13 +378,13 @@ impl Watch {
         if matches!(update, WatchUpdate::Reset(_)) {
             self.shown.reset();
         }
-        let WatchUpdate::Change(full) = update else { return Some(update) };
-        if !self.query.includes(&full.change.key) {
+        let WatchUpdate::Change(change) = update else { return Some(update) };
+        if !self.query.includes(&change.key) {
             return None;
         }
-        match full.order.as_deref().map(|order| self.shown.insert(&full.change, order)) {
-            None | Some(Novelty::New) => Some(WatchUpdate::Change(full)),
-            Some(Novelty::Older) => Some(WatchUpdate::Older(full)),
+        match change.order.as_deref().map(|order| self.shown.insert(&change, order)) {
+            None | Some(Novelty::New) => Some(WatchUpdate::Change(change)),
+            Some(Novelty::Older) => Some(WatchUpdate::Older(change)),
             Some(Novelty::Known) => None,
         }
     }
@@ -427,7 +427,7 @@ fn decode(event: &Event) -> Result<Option<WatchUpdate>, serde_json::Error> {
 
 fn cursor(update: &WatchUpdate) -> Option<String> {
     match update {
-        WatchUpdate::Change(full) => Some(full.change.cursor.clone()),
+        WatchUpdate::Change(change) => Some(change.cursor.clone()),
         WatchUpdate::Reset(reset) => Some(reset.cursor.clone()),
         _ => None,
     }

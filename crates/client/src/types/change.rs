@@ -1,29 +1,40 @@
-//! Changes with their values.
+//! Changes of keys.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use uuid::Uuid;
 
-use super::list::{Change, ChangeOp};
+use super::list::ChangeOp;
 use super::value::{JSON_CONTENT_TYPE, Value, ValueError, some};
 
-/// [`Change`] with the fields that later releases added: more may follow.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+/// A change of a key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Fields")]
 #[non_exhaustive]
-pub struct FullChange {
-    /// The fields of the first release.
-    pub change: Change,
-    /// Sorts like the versions of a key win. Nodes of the first release send none.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Change {
+    /// The kind of the change.
+    pub op: ChangeOp,
+    /// The key.
+    pub key: String,
+    /// The id of the new version, or of the version that expired.
+    pub uuid: Uuid,
+    /// When that version was written, in Unix milliseconds.
+    pub timestamp: u64,
+    /// The id of the node that accepted the write.
+    pub origin: Uuid,
+    /// When the version expires, in Unix milliseconds. `null` for never.
+    pub expires: Option<u64>,
+    /// The position in the commit order of this node, to resume after this change.
+    pub cursor: String,
+    /// Sorts like the versions of a key win. Only changes that follow a cursor have it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", schema(ignore))]
     pub order: Option<String>,
-    /// The value that a `put` wrote, if values were requested. Nodes of earlier releases send none.
+    /// The value that a `put` wrote, if values were requested.
+    #[serde(flatten)]
+    #[cfg_attr(feature = "openapi", schema(ignore))]
     pub value: Option<Value>,
-}
-
-impl From<Change> for FullChange {
-    fn from(change: Change) -> Self {
-        Self { change, order: None, value: None }
-    }
 }
 
 /// A page of the changes after a cursor.
@@ -31,7 +42,7 @@ impl From<Change> for FullChange {
 #[non_exhaustive]
 pub struct PolledChanges {
     /// The changes.
-    pub items: Vec<FullChange>,
+    pub items: Vec<Change>,
     /// The same as `cursor` if there are more changes already.
     pub next: Option<String>,
     /// The cursor for the next request.
@@ -55,7 +66,7 @@ struct Fields {
     data_base64: Option<String>,
 }
 
-impl TryFrom<Fields> for FullChange {
+impl TryFrom<Fields> for Change {
     type Error = ValueError;
 
     fn try_from(fields: Fields) -> Result<Self, ValueError> {
@@ -64,8 +75,7 @@ impl TryFrom<Fields> for FullChange {
             (None, _, None) => None,
             value => Some(as_written(Value::from_fields("data", value)?)),
         };
-        let change = Change { op, key, uuid, timestamp, origin, expires, cursor };
-        Ok(Self { change, order, value })
+        Ok(Self { op, key, uuid, timestamp, origin, expires, cursor, order, value })
     }
 }
 

@@ -3,20 +3,12 @@
 use super::names::names;
 
 macro_rules! error_codes {
-    (
-        $($code:ident = $name:literal, $status:literal, $title:literal;)*
-        ---
-        $($later:ident = $later_name:literal, $later_status:literal, $later_title:literal;)*
-    ) => {
+    ($($code:ident = $name:literal, $status:literal, $title:literal;)*) => {
         names! {
             /// Why a request failed: the last part of [`Problem::kind`](super::Problem::kind).
             ErrorCode { $(#[doc = concat!($title, ".")] $code = $name,)* }
-            later { $(#[doc = concat!($later_title, ".")] $later = $later_name,)* }
         }
 
-        error_codes!(@properties $($code = $name, $status, $title;)* $($later = $later_name, $later_status, $later_title;)*);
-    };
-    (@properties $($code:ident = $name:literal, $status:literal, $title:literal;)*) => {
         impl ErrorCode {
             /// The [`Problem::kind`](super::Problem::kind) of errors with this code.
             pub const fn kind(self) -> &'static str {
@@ -135,9 +127,6 @@ error_codes! {
     TooManyStreams = "too-many-streams", 503, "Too many streams";
     Twin = "twin", 503, "Two processes of one node";
     DiskFull = "disk-full", 507, "Disk full";
-
-    // New codes go below this line, so that `ALL` keeps its type and each released variant keeps its discriminant.
-    ---
     QuotaExceeded = "quota-exceeded", 409, "Quota exceeded";
     Held = "held", 409, "Held by a rollback";
 }

@@ -154,26 +154,6 @@ impl fmt::Display for ChangeOp {
     }
 }
 
-/// A change of a key.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-pub struct Change {
-    /// The kind of the change.
-    pub op: ChangeOp,
-    /// The key.
-    pub key: String,
-    /// The id of the new version, or of the version that expired.
-    pub uuid: Uuid,
-    /// When that version was written, in Unix milliseconds.
-    pub timestamp: u64,
-    /// The id of the node that accepted the write.
-    pub origin: Uuid,
-    /// When the version expires, in Unix milliseconds. `null` for never.
-    pub expires: Option<u64>,
-    /// The position in the commit order of this node, to resume after this change.
-    pub cursor: String,
-}
-
 /// The data of a `reset` event: the node does not know the cursor of the request, and changes may be missing. Read the prefix
 /// again, then continue from the new `cursor`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

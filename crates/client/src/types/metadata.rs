@@ -1,7 +1,7 @@
 //! Owners, permissions and default time to live of keys.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
-use serde_json::{Map, Value as Json};
+use serde_json::Value as Json;
 use uuid::Uuid;
 
 use super::value::some;
@@ -38,6 +38,14 @@ pub struct Metadata {
     pub uuid: Option<Uuid>,
     /// The key that this metadata is set on: this key or one above it. `null` for the defaults.
     pub governed_by: Option<String>,
+    /// On how many nodes a write must be on disk before it is acknowledged, unless it says so itself. `null` for one.
+    #[serde(default)]
+    #[cfg_attr(feature = "openapi", schema(schema_with = super::schema::acks))]
+    pub acks: Option<String>,
+    /// The same for the number of sites. Missing for one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", schema(schema_with = super::schema::sites))]
+    pub sites: Option<String>,
 }
 
 /// The body of `PATCH` and `PUT` on `_metadata`. Omitted fields stay unchanged.
@@ -68,62 +76,21 @@ pub struct MetadataPatch {
         )
     )]
     pub ttl: Field<String>,
-}
-
-/// [`Metadata`] with the fields that later releases added: more may follow.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct FullMetadata {
-    /// The fields of the first release.
-    #[serde(flatten)]
-    pub metadata: Metadata,
-    /// On how many nodes a write must be on disk before it is acknowledged, unless it says so itself: a number,
-    /// `majority` or `all`. `null` for one.
-    #[serde(default)]
-    pub acks: Option<String>,
-    /// The same for the number of sites. Missing for one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub sites: Option<String>,
-}
-
-impl From<Metadata> for FullMetadata {
-    fn from(metadata: Metadata) -> Self {
-        Self { metadata, acks: None, sites: None }
-    }
-}
-
-/// [`MetadataPatch`] with the fields that later releases added: more may follow.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
-pub struct FullMetadataPatch {
-    /// The fields of the first release.
-    #[serde(flatten)]
-    pub patch: MetadataPatch,
     /// On how many nodes a write must be on disk before it is acknowledged: a number, `majority` or `all`, or `null`.
-    #[serde(skip_serializing_if = "Field::is_keep")]
+    #[serde(default, deserialize_with = "count", skip_serializing_if = "Field::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(schema_with = super::schema::new_acks))]
     pub acks: Field<String>,
     /// At how many sites a write must be on disk before it is acknowledged, or `null`.
-    #[serde(skip_serializing_if = "Field::is_keep")]
+    #[serde(default, deserialize_with = "count", skip_serializing_if = "Field::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(schema_with = super::schema::new_sites))]
     pub sites: Field<String>,
 }
 
-impl<'de> Deserialize<'de> for FullMetadataPatch {
-    /// Not derived: `flatten` would accept unknown fields.
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let mut members = Map::deserialize(deserializer)?;
-        // A number may be written as one.
-        let as_text = |count| match count {
-            Json::Number(number) => Json::String(number.to_string()),
-            other => other,
-        };
-        let [acks, sites] = ["acks", "sites"]
-            .map(|name| members.remove(name).map(as_text).map(Field::deserialize).transpose());
-        let patch = MetadataPatch::deserialize(Json::Object(members));
-        Ok(Self {
-            patch: patch.map_err(D::Error::custom)?,
-            acks: acks.map_err(D::Error::custom)?.unwrap_or_default(),
-            sites: sites.map_err(D::Error::custom)?.unwrap_or_default(),
-        })
+/// Reads a count that is written as a number or as text.
+fn count<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Field<String>, D::Error> {
+    match Json::deserialize(deserializer)? {
+        Json::Number(number) => Ok(Field::Set(number.to_string())),
+        other => Field::deserialize(other).map_err(D::Error::custom),
     }
 }
 

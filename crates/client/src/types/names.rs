@@ -5,7 +5,6 @@ macro_rules! names {
     (
         $(#[$about:meta])*
         $type:ident { $($(#[$doc:meta])* $variant:ident = $name:literal,)* }
-        $(later { $($(#[$later_doc:meta])* $later:ident = $later_name:literal,)* })?
     ) => {
         kvs_types::named! {
             $(#[$about])*
@@ -15,7 +14,6 @@ macro_rules! names {
                 /// A name that this release does not know.
                 Unknown = "unknown",
             }
-            $(later { $($(#[$later_doc])* #[doc = concat!("Named `", $later_name, "` in the API.")] $later = $later_name,)* })?
         }
 
         impl $type {

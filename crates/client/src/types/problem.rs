@@ -41,7 +41,7 @@ pub struct Problem {
 impl Problem {
     /// The field `kind`. It is `Unknown` for errors that no node has sent, such as [`UNAVAILABLE`](crate::UNAVAILABLE).
     pub fn code(&self) -> ErrorCode {
-        let known = ErrorCode::KNOWN.iter().copied().find(|code| code.kind() == self.kind);
+        let known = ErrorCode::ALL.into_iter().find(|code| code.kind() == self.kind);
         known.unwrap_or(ErrorCode::Unknown)
     }
 }

@@ -3,20 +3,12 @@
 use super::names::names;
 
 macro_rules! codes {
-    (
-        $($code:ident = $name:literal, $severity:ident, $stops:ident;)*
-        ---
-        $($later:ident = $later_name:literal, $later_severity:ident, $later_stops:ident;)*
-    ) => {
+    ($($code:ident = $name:literal, $severity:ident, $stops:ident;)*) => {
         names! {
             /// What is wrong with a node. Problems of the same severity are listed in this order.
             ProblemCode { $($code = $name,)* }
-            later { $($later = $later_name,)* }
         }
 
-        codes!(@properties $($code, $severity, $stops;)* $($later, $later_severity, $later_stops;)*);
-    };
-    (@properties $($code:ident, $severity:ident, $stops:ident;)*) => {
         impl ProblemCode {
             /// The severity that nodes of this release report.
             pub const fn severity(self) -> Severity {
@@ -31,8 +23,7 @@ macro_rules! codes {
     };
 }
 
-// Each line has the name in the API, which never changes, the severity, and what the problem stops. New codes go
-// below the dashes, since the length of `ALL` is released.
+// Each line has the name in the API, which never changes, the severity, and what the problem stops.
 codes! {
     Twin = "twin", Critical, Writes;
     TwinElsewhere = "twin-elsewhere", Warning, Nothing;
@@ -108,7 +99,6 @@ codes! {
     QuotaNearlyReached = "quota-nearly-reached", Warning, Nothing;
     ShareUsedUp = "share-used-up", Warning, Nothing;
     OpenFilesShort = "open-files-short", Warning, Nothing;
-    ---
     CredentialExpired = "credential-expired", Warning, Nothing;
 }
 

@@ -16,7 +16,7 @@ use utoipa::{
 use super::{
     batch::{BatchItem, BatchItemFields, BatchResult, BatchResultFields},
     list::{ItemMetadata, ListItem, Page},
-    metadata::{FullMetadata, FullMetadataPatch, Metadata, MetadataPatch, ModeSetting},
+    metadata::ModeSetting,
     value::Value,
 };
 
@@ -162,57 +162,32 @@ fn nullable_text(description: &str) -> ObjectBuilder {
         .description(Some(description))
 }
 
-/// The schema of `T` with `acks` and `sites`, which are not required.
-fn with_acks<T: PartialSchema>(types: &[Type], about: &str) -> RefOr<Schema> {
-    let mut schema = T::schema();
-    if let RefOr::T(Schema::Object(object)) = &mut schema {
-        let sites = "The same as `acks` for sites: at how many of them a write must be on disk.";
-        for (name, words, about) in [("acks", "|majority|all", about), ("sites", "", sites)] {
-            let count = ObjectBuilder::new()
-                .schema_type(types.iter().cloned().collect::<SchemaType>())
-                .pattern(Some(format!("^([1-9][0-9]?|1[0-9]{{2}}|2[0-4][0-9]|25[0-5]{words})$")))
-                .description(Some(about));
-            object.properties.insert(name.to_owned(), count.into());
-        }
-    }
-    schema
+const SITES: &str = "The same as `acks` for sites: at how many of them a write must be on disk.";
+const COUNT: [Type; 2] = [Type::String, Type::Null];
+const NEW_COUNT: [Type; 3] = [Type::String, Type::Integer, Type::Null];
+
+pub(super) fn acks() -> ObjectBuilder {
+    let about = "On how many nodes a write must be on disk before it is acknowledged, unless it says so itself. `null` for one.";
+    count(COUNT, "|majority|all", about)
 }
 
-impl PartialSchema for FullMetadata {
-    fn schema() -> RefOr<Schema> {
-        with_acks::<Metadata>(
-            &[Type::String, Type::Null],
-            "On how many nodes a write must be on disk before it is acknowledged, unless it says so itself. `null` for one.",
-        )
-    }
+pub(super) fn new_acks() -> ObjectBuilder {
+    let about = "On how many nodes a write must be on disk before it is acknowledged: a number, `majority` or `all`, or `null`.";
+    count(NEW_COUNT, "|majority|all", about)
 }
 
-/// Under the name of the first release, as other programs know it.
-impl ToSchema for FullMetadata {
-    fn name() -> Cow<'static, str> {
-        Metadata::name()
-    }
-
-    fn schemas(schemas: &mut Named) {
-        Metadata::schemas(schemas);
-    }
+pub(super) fn sites() -> ObjectBuilder {
+    count(COUNT, "", SITES)
 }
 
-impl PartialSchema for FullMetadataPatch {
-    fn schema() -> RefOr<Schema> {
-        with_acks::<MetadataPatch>(
-            &[Type::String, Type::Integer, Type::Null],
-            "On how many nodes a write must be on disk before it is acknowledged: a number, `majority` or `all`, or `null`.",
-        )
-    }
+pub(super) fn new_sites() -> ObjectBuilder {
+    count(NEW_COUNT, "", SITES)
 }
 
-impl ToSchema for FullMetadataPatch {
-    fn name() -> Cow<'static, str> {
-        MetadataPatch::name()
-    }
-
-    fn schemas(schemas: &mut Named) {
-        MetadataPatch::schemas(schemas);
-    }
+/// A number from 1 to 255, or one of the `words`, each of which follows a bar.
+fn count(types: impl IntoIterator<Item = Type>, words: &str, about: &str) -> ObjectBuilder {
+    ObjectBuilder::new()
+        .schema_type(SchemaType::from_iter(types))
+        .pattern(Some(format!("^([1-9][0-9]?|1[0-9]{{2}}|2[0-4][0-9]|25[0-5]{words})$")))
+        .description(Some(about))
 }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::full::{ClusterStatus, SiteConnection};
+use super::{ClusterStatus, SiteConnection};
 
 /// A site, as seen by this node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

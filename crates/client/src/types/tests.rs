@@ -126,6 +126,8 @@ fn a_change_names_its_operation_in_lower_case() {
             origin: UUID,
             expires: Some(2),
             cursor: "c".into(),
+            order: None,
+            value: None,
         };
         let text = format!(
             r#"{{"op":"{op}","key":"a","uuid":ID,"timestamp":1,"origin":ID,"expires":2,"cursor":"c"}}"#
@@ -270,21 +272,6 @@ fn health_omits_fields_that_the_caller_may_not_read() {
 }
 
 #[test]
-fn the_released_forms_of_orders_and_their_responses_are_those_of_the_present_ones() {
-    let request = DutyRequest { node: None, order: Some(DutyOrder::Forget(UUID)), seeds: vec![] };
-    let text = serde_json::to_string(&request).expect("serialises");
-    let present: full::DutyRequest = serde_json::from_str(&text).expect("a request");
-    assert_eq!(present.order, Some(full::DutyOrder::Forget(UUID)));
-    let text = format!(
-        r#"{{"node":"{UUID}","version":"1","draining":true,"supports_join":true,"not_ready":"x"}}"#
-    );
-    let (version, secrets) = ("1".to_owned(), Vec::new());
-    let released =
-        Duties { node: UUID, version, draining: true, departure: None, secrets, rescue: false };
-    assert_eq!(serde_json::from_str::<Duties>(&text).ok(), Some(released));
-}
-
-#[test]
 fn nodes_with_the_same_name_are_called_by_their_ids_too() {
     let [first, second, third] = [1, 2, 3].map(Uuid::from_u128);
     let peer = |id: Uuid, name: Option<&str>| {
@@ -370,25 +357,25 @@ fn each_code_has_its_own_name_and_other_names_are_unknown() {
         serde_json::from_value::<Problem>(problem).unwrap().code()
     };
     assert_eq!(code_of("urn:kvs:problem:quota-exceeded"), ErrorCode::QuotaExceeded);
-    for &code in ErrorCode::KNOWN {
+    for code in ErrorCode::ALL {
         assert_eq!(ErrorCode::from_name(code.name()), code);
         assert_eq!(code_of(&format!("urn:kvs:problem:{}", code.name())), code);
     }
     for kind in ["urn:kvs:problem:new", "urn:other:problem:internal", crate::UNAVAILABLE, ""] {
         assert_eq!(code_of(kind), ErrorCode::Unknown, "{kind}");
     }
-    for &code in full::ProblemCode::KNOWN {
-        assert_eq!(full::ProblemCode::from_name(code.name()), code);
+    for code in ProblemCode::ALL {
+        assert_eq!(ProblemCode::from_name(code.name()), code);
     }
 }
 
 #[test]
 fn a_state_of_a_later_release_is_kept_and_taken_for_no_known_one() {
     let peer = r#"{"id":ID,"standing":"new","reachable":true,"life":"new","stream":"new","versions_behind":0,"bytes_behind":0}"#;
-    let read: full::PeerStatus = serde_json::from_str(&peer.replace("ID", ID)).unwrap();
+    let read: PeerStatus = serde_json::from_str(&peer.replace("ID", ID)).unwrap();
     check(&read, peer);
-    assert_eq!(read.membership(), Some(full::Membership::Unknown));
-    assert_eq!(read.phase(), Some(full::Phase::Unknown));
-    assert_eq!(read.stream(), full::StreamState::Unknown);
+    assert_eq!(read.membership(), Some(Membership::Unknown));
+    assert_eq!(read.phase(), Some(Phase::Unknown));
+    assert_eq!(read.stream(), StreamState::Unknown);
     assert!(!read.is_joined());
 }

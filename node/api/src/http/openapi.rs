@@ -225,8 +225,8 @@ fn method(method: &Method) -> HttpMethod {
 fn components(mut schemas: Schemas) -> Components {
     add_schema::<api::Stored>(&mut schemas);
     add_schema::<api::Written>(&mut schemas);
-    add_schema::<api::FullMetadata>(&mut schemas);
-    add_schema::<api::FullMetadataPatch>(&mut schemas);
+    add_schema::<api::Metadata>(&mut schemas);
+    add_schema::<api::MetadataPatch>(&mut schemas);
     add_schema::<api::Page<api::TreeItem>>(&mut schemas);
     add_schema::<api::NestedTree>(&mut schemas);
     add_schema::<api::More>(&mut schemas);

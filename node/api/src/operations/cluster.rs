@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kvs_client::full::ClusterStatus;
+use kvs_client::ClusterStatus;
 use kvs_core::engine::{ForgetError, Input, Phase, ReplicationStatus, UpgradeError};
 use kvs_core::failure_detector::Liveness;
 use kvs_core::members::Member;

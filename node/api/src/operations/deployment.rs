@@ -18,8 +18,7 @@ mod schemas;
 pub(crate) mod state;
 mod withheld;
 
-use kvs_client::full::{Deployment, DeploymentIntent};
-use kvs_client::{Stored, Value as ClientValue};
+use kvs_client::{Deployment, DeploymentIntent, Stored, Value as ClientValue};
 use kvs_core::{
     Body, Command, Condition, ContentType, Expiry, Key, Prefix, RecordId, Right, UserId, Version,
 };

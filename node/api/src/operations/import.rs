@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::io::Cursor;
 
 use bytes::Bytes;
-use kvs_client::full::{ImportProblem, ParsedFile};
-use kvs_client::{BatchItem, JSON_CONTENT_TYPE, Value};
+use kvs_client::{BatchItem, ImportProblem, JSON_CONTENT_TYPE, ParsedFile, Value};
 use kvs_core::UnixMillis;
 use kvs_formats::diagnostic::{Audience, Diagnostic, Remedy};
 use kvs_formats::import::{

@@ -1,6 +1,6 @@
 //! Roll calls: who may start and read one, and under which user a client counts.
 
-use kvs_client::full::{
+use kvs_client::{
     ANY_EDGE, CONFIG_MAPS_USER, Instance, InstanceState, RollCall, RollCallAnswer, RollCallNode,
     RollCallRequest,
 };

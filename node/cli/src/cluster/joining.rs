@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use http::Method;
-use kvs_client::full::{ClusterStatus, PeerStatus, Phase};
-use kvs_client::{Client, ErrorCode};
+use kvs_client::{Client, ClusterStatus, ErrorCode, PeerStatus, Phase};
 use kvs_system::time::monotonic;
 use serde::de::IgnoredAny;
 
@@ -23,7 +22,7 @@ pub async fn until_joined(
 ) -> Result<ClusterStatus, Failure> {
     let (mut shown, mut deadline) = (String::new(), monotonic() + PROGRESS_TIMEOUT);
     loop {
-        let progress = match client.full().cluster().await {
+        let progress = match client.cluster().await {
             Ok(status) if !has_restarted(&status) => "waiting for a member that serves".to_owned(),
             Ok(status)
                 if status.phase() == Phase::Serving
@@ -61,7 +60,6 @@ pub async fn until_joined(
 
 /// A node that has restarted accepts tokens only a moment after it has synced, and the next command of a script must not fall
 /// into that gap. Other reasons why it is not ready may last, and do not concern the command.
-#[doc(hidden)]
 pub async fn until_accounts_are_loaded(client: &Client) -> CommandResult {
     let deadline = monotonic() + PROGRESS_TIMEOUT;
     let probe = async || client.call_route::<IgnoredAny>(Method::GET, "readyz", &()).await;

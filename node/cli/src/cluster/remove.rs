@@ -1,7 +1,7 @@
 //! `kvs cluster remove`. The hidden commands `leave` and `forget` each do one of its four jobs.
 
 use clap::Args;
-use kvs_client::full::ClusterStatus;
+use kvs_client::ClusterStatus;
 use kvs_system::config::Environment;
 use kvs_types::SiteName;
 
@@ -48,7 +48,7 @@ pub struct Remove {
 impl Remove {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let Self { node, site, yes, remote } = self;
-        let status = remote.node_client(environment)?.full().cluster().await?;
+        let status = remote.node_client(environment)?.cluster().await?;
         match (site, node.unwrap_or_default()) {
             (Some(site), _) if status.site.as_deref() == Some(site.as_str()) => {
                 site::Leave { yes, remote }.run(environment).await

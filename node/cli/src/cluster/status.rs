@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use clap::Args;
-use kvs_client::full::{ClusterStatus, Health, Membership, PeerStatus, Phase, StreamState};
-use kvs_client::{Client, ErrorCode};
+use kvs_client::{
+    Client, ClusterStatus, ErrorCode, Health, Membership, PeerStatus, Phase, StreamState,
+};
 use kvs_system::config::Environment;
 
 use crate::format::counted;
@@ -42,11 +43,11 @@ impl Status {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.member_client(environment).await?;
         // A node that waits for its cluster file, or whose replication hangs, has no status, but still reports its problems.
-        let health = match client.full().health().await {
+        let health = match client.health().await {
             Err(error) if error.status().is_none() => return Err(error.into()),
             health => health.ok(),
         };
-        let status = match tokio::time::timeout(TIMEOUT, client.full().cluster()).await {
+        let status = match tokio::time::timeout(TIMEOUT, client.cluster()).await {
             Ok(Err(error))
                 if error.code() == Some(ErrorCode::SwitchedOff)
                     && let Some(health) = &health =>

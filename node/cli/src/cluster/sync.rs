@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::Args;
-use kvs_client::full::{ClusterStatus, PeerStatus, Phase};
-use kvs_client::{Client, Repair};
+use kvs_client::{Client, ClusterStatus, PeerStatus, Phase, Repair};
 use kvs_system::config::Environment;
 use kvs_system::time::monotonic;
 use kvs_types::UnixMillis;
@@ -73,10 +72,10 @@ impl Sync {
         }
         // A comparison leaves the newest writes to the streams. So only a later one proves that they have arrived.
         tokio::time::sleep(IN_FLIGHT).await;
-        let times = Started { first: first.now, proof: client.full().sync().await?.now };
+        let times = Started { first: first.now, proof: client.sync().await?.now };
         let (deadline, mut failed) = (monotonic() + TIMEOUT + relay_time(&first), Vec::new());
         while !pending.is_empty() {
-            let status = client.full().cluster().await?;
+            let status = client.cluster().await?;
             // Members that left meanwhile are not compared.
             pending.retain(|id| status.other_members().any(|peer| peer.id == *id));
             for peer in &status.peers {
@@ -105,7 +104,7 @@ impl Sync {
 
     /// Requests the first comparisons, once the node knows the members.
     async fn begin(&self, client: &Client) -> Result<ClusterStatus, Failure> {
-        let mut status = client.full().sync().await?;
+        let mut status = client.sync().await?;
         if knows_members(&status) {
             return Ok(status);
         }
@@ -117,9 +116,9 @@ impl Sync {
             }
             tokio::time::sleep(POLL_INTERVAL).await;
             // Unlike a request for a sync, this adds no entry to the audit log.
-            status = client.full().cluster().await?;
+            status = client.cluster().await?;
         }
-        Ok(client.full().sync().await?)
+        Ok(client.sync().await?)
     }
 
     /// `None` while the comparison runs; an error if there is none.

@@ -1,8 +1,7 @@
 //! A change of a key as plans, rollbacks and `kvs diff` show it.
 
 use clap::Args;
-use kvs_client::full::Reversal;
-use kvs_client::{ChangeAction, DeploymentChange, Value};
+use kvs_client::{ChangeAction, DeploymentChange, Reversal, Value};
 use kvs_system::text::escaped;
 use serde::{Serialize, Serializer};
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use futures_util::future::OptionFuture;
-use kvs_client::full::Deployment;
+use kvs_client::Deployment;
 
 use super::delivery::{Share, WaitOptions};
 use super::instance_check::InstanceCheck;

@@ -1,7 +1,6 @@
 //! Keeps an older job from undoing a newer one: which commit an apply has to follow, and when it records its own.
 
-use kvs_client::DeploymentState;
-use kvs_client::full::{Deployment, DeploymentKind};
+use kvs_client::{Deployment, DeploymentKind, DeploymentState};
 
 use super::delivery::unreachable_sites;
 use super::git::{self, Git, Order};

@@ -6,8 +6,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::Args;
-use kvs_client::full::{Delivery, WithheldKey};
-use kvs_client::{Client, ClientError, ErrorClass, NodeDelivery};
+use kvs_client::{Client, ClientError, Delivery, ErrorClass, NodeDelivery, WithheldKey};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::progress::with_heartbeat;
@@ -124,8 +123,7 @@ async fn ask_until(
     let [mut pause, longest] = PAUSES;
     loop {
         let answer =
-            timeout_at(deadline + LAST_REQUEST, client.full().delivery(prefix, Some(id), false))
-                .await;
+            timeout_at(deadline + LAST_REQUEST, client.delivery(prefix, Some(id), false)).await;
         let answer =
             answer.map_err(|_elapsed| Fault::with_code("the node does not answer", NOT_RUNNING))?;
         let is_open = |found: &Delivery| !is_done(found) && overtaking(found).is_none();

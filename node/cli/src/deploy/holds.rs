@@ -1,7 +1,8 @@
 //! What rollbacks and undos mean for a plan. The node compares the values, since only it has those that were taken out.
 
-use kvs_client::full::{DeploymentKind, Reversal, ReversalReport, ReversalRequest};
-use kvs_client::{BatchItem, ClientError};
+use kvs_client::{
+    BatchItem, ClientError, DeploymentKind, Reversal, ReversalReport, ReversalRequest,
+};
 
 use super::git;
 use super::plan::Plan;
@@ -27,7 +28,7 @@ impl Review<'_> {
         {
             return Ok(ReversalReport::default());
         }
-        self.client.full().check_reversals(plan.prefix(), &ReversalRequest { items }).await
+        self.client.check_reversals(plan.prefix(), &ReversalRequest { items }).await
     }
 
     /// A reason for each hold that keeps a change of the plan out.

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
-use kvs_client::full::{InstanceNeed, RollCall, RollCallRequest};
+use kvs_client::{InstanceNeed, RollCall, RollCallRequest};
 use kvs_system::text::escaped;
 use tokio::time::{Instant, sleep, sleep_until};
 

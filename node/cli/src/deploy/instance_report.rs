@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kvs_client::full::{Delivery, RollCall, RollCallRequest};
+use kvs_client::{Delivery, RollCall, RollCallRequest};
 use tokio::time::{Instant, sleep};
 
 use super::writer::Writer;

@@ -1,7 +1,9 @@
 //! Finds deployments by their prefix, and by the beginning of their id or commit.
 
-use kvs_client::full::{CheckResult, Deployment, DeploymentKind};
-use kvs_client::{Client, ClientError, ErrorClass, ErrorCode, PageOptions};
+use kvs_client::{
+    CheckResult, Client, ClientError, Deployment, DeploymentKind, ErrorClass, ErrorCode,
+    PageOptions,
+};
 
 use super::git;
 use super::state::managed_prefixes;
@@ -27,7 +29,7 @@ pub(super) async fn list(
 ) -> Result<Vec<Deployment>, ClientError> {
     let (mut found, mut options) = (Vec::new(), PageOptions::default());
     loop {
-        let page = client.full().deployments(prefix, &options).await?;
+        let page = client.deployments(prefix, &options).await?;
         found.extend(page.items.into_iter().filter(&is_wanted));
         options.after = page.next;
         if options.after.is_none() || found.len() >= limit {
@@ -96,7 +98,7 @@ impl Writer<'_> {
 
     /// The only deployment of the prefix whose id is `id`, or begins with it.
     pub(crate) async fn search(&self, prefix: &str, id: &str) -> Result<Option<Deployment>, Fault> {
-        match self.client.full().delivery(prefix, Some(id), false).await {
+        match self.client.delivery(prefix, Some(id), false).await {
             Err(error) if error.code() == Some(ErrorCode::DeploymentAbsent) => {}
             exact => return Ok(exact?.deployment),
         }
@@ -116,7 +118,7 @@ impl Writer<'_> {
     pub(crate) async fn find(&self, prefix: &str, id: Option<&str>) -> Result<Deployment, Fault> {
         let found = match id {
             Some(id) => self.search(prefix, id).await?,
-            None => self.client.full().delivery(prefix, None, false).await?.deployment,
+            None => self.client.delivery(prefix, None, false).await?.deployment,
         };
         if let Some(deployment) = found {
             return Ok(deployment);

@@ -1,6 +1,6 @@
 //! `kvs plan --offline`: checks the files, and prints the values of their stages.
 
-use kvs_client::full::DeploymentLimits;
+use kvs_client::DeploymentLimits;
 use kvs_config::Settings;
 use kvs_formats::diagnostic::Diagnostic;
 use kvs_system::text::escaped;

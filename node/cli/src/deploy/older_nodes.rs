@@ -2,8 +2,7 @@
 //!
 //! Schemas that are too large for one deployment take the same way. Only the process that has replaced them can restore them.
 
-use kvs_client::full::{CheckResult, Deployment, DeploymentIntent};
-use kvs_client::{Client, ClientError, ErrorCode};
+use kvs_client::{CheckResult, Client, ClientError, Deployment, DeploymentIntent, ErrorCode};
 use serde_json::value::RawValue;
 
 use super::lookup;

@@ -1,7 +1,6 @@
 //! Tells the person who rolls back what will become of the restored values.
 
-use kvs_client::full::{Delivery, Deployment};
-use kvs_client::{Client, ClientError};
+use kvs_client::{Client, ClientError, Delivery, Deployment};
 
 use super::state::managed_prefixes;
 use super::{holds, lookup};

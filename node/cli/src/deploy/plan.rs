@@ -1,7 +1,9 @@
 //! What makes a prefix equal to its stage. There is no I/O here.
 
-use kvs_client::full::{Deployment, DeploymentKind, DeploymentRequest};
-use kvs_client::{BatchItem, MAX_ATOMIC_BYTES, MAX_ATOMIC_KEYS, TreeItem, Value};
+use kvs_client::{
+    BatchItem, Deployment, DeploymentKind, DeploymentRequest, MAX_ATOMIC_BYTES, MAX_ATOMIC_KEYS,
+    TreeItem, Value,
+};
 use kvs_config::Duration;
 use kvs_types::Mode;
 use kvs_types::json::compact;

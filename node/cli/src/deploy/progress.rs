@@ -4,7 +4,7 @@ use std::fmt;
 use std::pin::pin;
 use std::time::Duration;
 
-use kvs_client::full::{Deployment, WithheldKey};
+use kvs_client::{Deployment, WithheldKey};
 use kvs_system::text::escaped;
 use serde::Serialize;
 use tokio::time::{Instant, timeout};

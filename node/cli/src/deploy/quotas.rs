@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kvs_client::Value;
-use kvs_client::full::{Quota, VERSION_BYTES};
+use kvs_client::{Quota, VERSION_BYTES, Value};
 use kvs_config::Settings;
 use kvs_formats::diagnostic::Diagnostic;
 

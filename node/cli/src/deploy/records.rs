@@ -1,8 +1,7 @@
 //! `kvs deployment`.
 
 use clap::{Args, Subcommand};
-use kvs_client::DeploymentState;
-use kvs_client::full::{CheckResult, Deployment};
+use kvs_client::{CheckResult, Deployment, DeploymentState};
 use kvs_system::config::Environment;
 use kvs_system::text::escaped;
 
@@ -244,7 +243,7 @@ impl Lift {
             None => None,
         };
         let id = found.or(self.id);
-        let lifted = client.full().lift_holds(prefix, id.as_deref()).await?;
+        let lifted = client.lift_holds(prefix, id.as_deref()).await?;
         if lifted.is_empty() {
             let of = id.map_or_default(|id| format!(" of {id}"));
             let list = writer.command("list", prefix);
@@ -279,7 +278,7 @@ impl Release {
 }
 
 async fn show(writer: Writer<'_>, found: &Deployment, reveal: RevealOptions) -> CommandResult {
-    let details = writer.client.full().deployment(&found.prefix, Some(&found.id)).await?;
+    let details = writer.client.deployment(&found.prefix, Some(&found.id)).await?;
     let is_json = writer.reporter.is_json;
     if is_json {
         output::report_json(&details.deployment)?;

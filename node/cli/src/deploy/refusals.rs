@@ -1,9 +1,9 @@
 //! The reasons against a plan that follow from what was read. A caller who may only read can find all of them.
 
 use clap::Args;
-use kvs_client::full::{DeploymentKind, DeploymentLimits, MAX_NAME_BYTES};
 use kvs_client::{
-    ErrorCode, JSON_CONTENT_TYPE, MAX_ATOMIC_BYTES, MAX_ATOMIC_KEYS, RefusedChange, Value,
+    DeploymentKind, DeploymentLimits, ErrorCode, JSON_CONTENT_TYPE, MAX_ATOMIC_BYTES,
+    MAX_ATOMIC_KEYS, MAX_NAME_BYTES, RefusedChange, Value,
 };
 use kvs_formats::diagnostic::{Diagnostic, Remedy};
 use kvs_formats::export::VERBATIM_LIST;

@@ -1,7 +1,6 @@
 //! `kvs rollback --to DEPLOYMENT` and `kvs deployment undo`. The node computes and writes both, as it does for the console.
 
-use kvs_client::full::{Deployment, DeploymentKind, DeploymentRequest};
-use kvs_client::{DeploymentState, ErrorCode};
+use kvs_client::{Deployment, DeploymentKind, DeploymentRequest, DeploymentState, ErrorCode};
 use kvs_system::text::escaped;
 
 use super::changes::{KeyChange, Totals};
@@ -51,16 +50,7 @@ impl Revert<'_> {
             let reason = format!(
                 "the last change, {id}, is itself an undo or a rollback, so undoing it brings back what it has taken out"
             );
-            if self
-                .writer
-                .client
-                .full()
-                .delivery(prefix, None, true)
-                .await?
-                .holds()
-                .next()
-                .is_some()
-            {
+            if self.writer.client.delivery(prefix, None, true).await?.holds().next().is_some() {
                 let undo = self.writer.command("undo", prefix);
                 return Err(Failure::new(format!(
                     "{reason}, despite a hold; if you mean that, run: {undo} {id}"
@@ -76,7 +66,7 @@ impl Revert<'_> {
 
     /// Adds a hold to the undos and rollbacks since the last apply, by a rollback that changes nothing.
     async fn hold_earlier(&self, prefix: &str) -> CommandResult {
-        let now = self.writer.client.full().delivery(prefix, None, true).await?;
+        let now = self.writer.client.delivery(prefix, None, true).await?;
         let current = self.writer.find(prefix, None).await?;
         let id = &current.id;
         if now.drifted == Some(true) {
@@ -111,14 +101,14 @@ impl Revert<'_> {
         question: &str,
     ) -> CommandResult {
         let (client, prefix) = (self.writer.client, &subject.prefix);
-        let now = client.full().delivery(prefix, None, true).await?;
+        let now = client.delivery(prefix, None, true).await?;
         if self.hold {
             outlook::check_hold(&now)?;
         }
         (request.previous, request.hold) = (now.current.clone(), self.hold);
         request.writer = now.records_writers().then(command_line);
         request.message = self.message.map_or(request.message, str::to_owned);
-        let preview = client.full().preview_deployment(prefix, &request).await;
+        let preview = client.preview_deployment(prefix, &request).await;
         let preview = preview.map_err(|error| Failure::for_key(prefix, error))?;
         let changes = access::masked(client, prefix, &preview.changes, self.reveal).await;
         output::even_if_closed(self.print(prefix, &changes))?;

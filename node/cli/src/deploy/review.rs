@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kvs_client::full::{DeploymentKind, DeploymentRequest, DeploymentWriter};
-use kvs_client::{Client, DeploymentState, ErrorCode, RefusedChange};
+use kvs_client::{
+    Client, DeploymentKind, DeploymentRequest, DeploymentState, DeploymentWriter, ErrorCode,
+    RefusedChange,
+};
 use kvs_formats::diagnostic::Diagnostic;
 use kvs_types::{Right, secret};
 
@@ -197,7 +199,7 @@ impl<'a> Review<'a> {
             message: self.message.unwrap_or_default().to_owned(),
             ..plan.request(new_id('d'), DeploymentKind::Apply)
         };
-        let preview = self.client.full().preview_deployment(plan.prefix(), &request).await;
+        let preview = self.client.preview_deployment(plan.prefix(), &request).await;
         let mut refusals = preview.map_err(|error| Fault::for_key(plan.prefix(), error))?.refusals;
         let has_other_schemas = !plan.schemas.is_empty() && !plan.carries_schemas();
         refusals.retain(|refusal| {

@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use kvs_client::DeploymentState;
-use kvs_client::full::{Deployment, DeploymentKind, DeploymentRequest};
+use kvs_client::{Deployment, DeploymentKind, DeploymentRequest, DeploymentState};
 use kvs_formats::diagnostic::{Diagnostic, Remedy};
 use kvs_system::time::{Clock as _, SystemClock};
 use tokio::time::Instant;
@@ -168,7 +167,7 @@ impl<'a> Rollout<'a> {
         let counting = async {
             let stored = async |current: &Deployment| {
                 let id = current.origin().unwrap_or(&current.id);
-                let reading = async || writer.client.full().deployment(prefix, Some(id)).await;
+                let reading = async || writer.client.deployment(prefix, Some(id)).await;
                 writer.repeat(reading).await.map(|details| details.instances)
             };
             let values = match (step, &plan.state.current) {
@@ -303,7 +302,7 @@ impl<'a> Rollout<'a> {
             Ok(Err(failure)) if self.undoes(written) => {
                 // The values stay, so a person has to know whether they do harm where they have arrived.
                 let reporting = async {
-                    let reading = self.writer.client.full().delivery(prefix, Some(id), false);
+                    let reading = self.writer.client.delivery(prefix, Some(id), false);
                     if let Ok(delivery) = reading.await {
                         self.writer.report_refusals(&delivery).await;
                     }
@@ -395,8 +394,7 @@ impl<'a> Rollout<'a> {
         unchecked: Option<&str>,
     ) -> Result<(), Fault> {
         let (writer, client) = (self.writer, self.writer.client);
-        let now =
-            writer.repeat(async || client.full().delivery(prefix, Some(id), true).await).await?;
+        let now = writer.repeat(async || client.delivery(prefix, Some(id), true).await).await?;
         if now.current.as_ref() != Some(id) || now.drifted == Some(true) {
             return Err(Fault::new("the prefix was changed meanwhile, so that proves nothing"));
         }
@@ -412,7 +410,7 @@ impl<'a> Rollout<'a> {
     /// The id of the current deployment of its prefix, if another rollout has written that.
     async fn later_apply(&self, own: &Deployment) -> Option<String> {
         let current =
-            self.writer.client.full().delivery(&own.prefix, None, false).await.ok()?.deployment?;
+            self.writer.client.delivery(&own.prefix, None, false).await.ok()?.deployment?;
         (current.rollout.is_some() && current.rollout != own.rollout).then_some(current.id)
     }
 

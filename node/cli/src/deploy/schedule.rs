@@ -1,7 +1,7 @@
 //! What a rollout does with each stage. It follows from the plans and the records alone, so that a run on any machine
 //! continues one that was killed. There is no I/O here.
 
-use kvs_client::full::{Deployment, DeploymentKind, LastStage};
+use kvs_client::{Deployment, DeploymentKind, LastStage};
 
 use super::check::{self, Check};
 use super::plan::Plan;

@@ -5,7 +5,7 @@ use std::io::{self, Read as _, Write as _};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use kvs_client::full::Deployment;
+use kvs_client::Deployment;
 use kvs_system::config::Environment;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until, timeout};

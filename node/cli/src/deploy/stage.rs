@@ -1,7 +1,6 @@
 //! Writes one stage with its settings, and undoes it.
 
-use kvs_client::DeploymentState;
-use kvs_client::full::{Delivery, Deployment, DeploymentKind, DeploymentRequest};
+use kvs_client::{Delivery, Deployment, DeploymentKind, DeploymentRequest, DeploymentState};
 use kvs_formats::diagnostic::{Diagnostic, Remedy};
 
 use super::delivery::{self, Count};

@@ -3,11 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::TryStreamExt as _;
-use kvs_client::full::{
-    CheckResult, Deployment, DeploymentLimits, DeploymentWriter, Quota, Reversal, ReversalReport,
-};
 use kvs_client::{
-    Client, ClientError, ErrorCode, NodeDelivery, PageOptions, TreeItem, TreeOptions,
+    CheckResult, Client, ClientError, Deployment, DeploymentLimits, DeploymentWriter, ErrorCode,
+    NodeDelivery, PageOptions, Quota, Reversal, ReversalReport, TreeItem, TreeOptions,
 };
 use kvs_config::Duration;
 use kvs_types::{Key, Mode, Right, ScopeSet, secret};
@@ -43,7 +41,7 @@ pub(super) struct State {
     pub(super) nested: Vec<String>,
     pub(super) nodes: Vec<NodeDelivery>,
     pub(super) has_edges: bool,
-    /// See [`Delivery::lacking_acks`](kvs_client::full::Delivery::lacking_acks).
+    /// See [`Delivery::lacking_acks`](kvs_client::Delivery::lacking_acks).
     pub(super) lacking_acks: BTreeMap<String, Option<String>>,
     pub(super) quotas: Vec<Quota>,
     /// All schemas that can apply to its keys, by pattern.
@@ -54,7 +52,7 @@ pub(super) struct State {
     pub(super) modes: BTreeMap<String, KeyMode>,
     /// The groups that the stage names, by their keys.
     pub(super) groups: BTreeMap<String, Lookup>,
-    /// See [`Delivery::reversals`](kvs_client::full::Delivery::reversals).
+    /// See [`Delivery::reversals`](kvs_client::Delivery::reversals).
     pub(super) reversals: Vec<Reversal>,
     /// What the values of the stage mean for those.
     pub(super) report: ReversalReport,
@@ -95,7 +93,7 @@ impl State {
     ) -> Result<Self, ClientError> {
         let prefix = &stage.prefix;
         // This comes first. A deployment after it makes the node refuse ours, whatever the values show of it.
-        let delivery = client.full().delivery(prefix, None, true).await?;
+        let delivery = client.delivery(prefix, None, true).await?;
         let writer = writer.filter(|_| delivery.records_writers()).cloned();
         let mut nested = managed_prefixes(client, prefix).await?;
         nested.retain(|other| other != prefix);

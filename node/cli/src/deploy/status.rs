@@ -1,7 +1,6 @@
 //! `kvs deployment status`.
 
-use kvs_client::DeploymentState;
-use kvs_client::full::{Delivery, Deployment, DeploymentKind};
+use kvs_client::{Delivery, Deployment, DeploymentKind, DeploymentState};
 use kvs_system::config::Environment;
 use kvs_system::text::escaped;
 
@@ -21,7 +20,7 @@ pub(super) async fn run(
         delivery::wait(writer, (prefix, id), options.timeout, |found| share.is_reached(found))
             .await?;
     }
-    let found = client.full().delivery(prefix, Some(id), true).await?;
+    let found = client.delivery(prefix, Some(id), true).await?;
     let deployment = found.deployment.as_ref().unwrap_or(deployment);
     output::even_if_closed(if writer.reporter.is_json {
         output::report_json(&found)

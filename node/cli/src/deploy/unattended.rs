@@ -3,8 +3,7 @@
 
 use std::path::Path;
 
-use kvs_client::Client;
-use kvs_client::full::{DeploymentWriter, Reversal};
+use kvs_client::{Client, DeploymentWriter, Reversal};
 use kvs_config::Duration;
 use kvs_formats::diagnostic::Audience;
 use serde::{Deserialize, Serialize};
@@ -64,7 +63,6 @@ pub enum Outcome {
 }
 
 /// What the released [`Request`] has no room for.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Provider {
     /// How the program names itself in the records of its deployments.
@@ -74,7 +72,6 @@ pub struct Provider {
 }
 
 /// An outcome with what the released type has no room for.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
     pub outcome: Outcome,
@@ -95,7 +92,6 @@ impl Request {
     }
 
     /// The same with more details in both directions.
-    #[doc(hidden)]
     pub fn run_for(&self, provider: Provider, folder: &Path, client: &Client) -> Report {
         let mut permission =
             Permission { permitted: self.permitted, has_changes: false, holds: Vec::new() };
@@ -143,7 +139,7 @@ impl Request {
         Run { review, writer, check: None, records_commit: false, ends_holds }
             .apply(permission)
             .await?;
-        let delivery = client.full().delivery(&self.prefix, None, false).await;
+        let delivery = client.delivery(&self.prefix, None, false).await;
         Ok(Outcome::Equal {
             deployment: delivery.map_err(Fault::from)?.current,
             keys: target.stages.iter().map(|stage| stage.values.len()).sum(),

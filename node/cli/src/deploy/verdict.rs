@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use kvs_client::full::{
+use kvs_client::{
     ANY_EDGE, Instance, InstanceNeed, InstanceState, RollCall, RollCallRequest, UserInstances,
 };
 use kvs_system::text::escaped;

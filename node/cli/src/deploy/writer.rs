@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
-use kvs_client::full::{Delivery, Deployment, DeploymentRequest, DeploymentWriter};
-use kvs_client::{Client, ClientError, ErrorClass, ErrorCode};
+use kvs_client::{
+    Client, ClientError, Delivery, Deployment, DeploymentRequest, DeploymentWriter, ErrorClass,
+    ErrorCode,
+};
 use tokio::time::{Instant, sleep};
 
 use super::delivery::{self, Count, Share, WaitOptions, is_passing};
@@ -62,7 +64,7 @@ impl Writer<'_> {
     ) -> Result<Deployment, WriteFailure> {
         let (id, mut may_be_written) = (&request.id, false);
         let sending = self.repeat(async || {
-            let result = self.client.full().deploy(prefix, request).await;
+            let result = self.client.deploy(prefix, request).await;
             may_be_written |= result.as_ref().is_err_and(may_be_executed);
             result
         });
@@ -76,7 +78,7 @@ impl Writer<'_> {
             Err(error) if may_be_written => error,
             Err(error) => return Err(refused(prefix, error)),
         };
-        match self.client.full().deployment(prefix, Some(id)).await {
+        match self.client.deployment(prefix, Some(id)).await {
             Ok(found) => Ok(found.deployment),
             // Without a refusal, the first request may still be on its way. In a cluster, a load balancer may have given it to
             // another node.
@@ -99,11 +101,7 @@ impl Writer<'_> {
     }
 
     async fn is_lone_node(&self, prefix: &str) -> bool {
-        self.client
-            .full()
-            .delivery(prefix, None, false)
-            .await
-            .is_ok_and(|found| found.nodes.len() == 1)
+        self.client.delivery(prefix, None, false).await.is_ok_and(|found| found.nodes.len() == 1)
     }
 
     /// Sends a request that can be repeated safely, until the node accepts or refuses it.
@@ -187,7 +185,7 @@ impl Writer<'_> {
 
     /// Names the edges that may not read all keys of a deployment.
     pub(super) async fn report_withheld(&self, Deployment { prefix, id, .. }: &Deployment) {
-        match self.client.full().delivery(prefix, Some(id), true).await {
+        match self.client.delivery(prefix, Some(id), true).await {
             Ok(found) if found.withheld.is_empty() => {}
             Ok(found) => self.report(prefix, &Event::Withheld { id, edges: &found.withheld }),
             Err(error) => self.reporter.notice(format!(

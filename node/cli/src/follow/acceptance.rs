@@ -2,8 +2,7 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use kvs_client::Acceptance;
-use kvs_client::full::RefusalReason;
+use kvs_client::{Acceptance, RefusalReason};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SharedAcceptance(Arc<Mutex<Acceptance>>);

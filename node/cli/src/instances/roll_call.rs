@@ -3,8 +3,10 @@
 use std::fmt;
 use std::time::Duration;
 
-use kvs_client::full::{Instance, InstanceState, RefusalReason, RollCall, RollCallRequest};
-use kvs_client::{Client, ClientError, ErrorCode};
+use kvs_client::{
+    Client, ClientError, ErrorCode, Instance, InstanceState, RefusalReason, RollCall,
+    RollCallRequest,
+};
 use kvs_system::text::escaped;
 use kvs_system::time::{Clock as _, SystemClock};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -73,13 +75,13 @@ pub(crate) async fn hold(
     suffices: impl Fn(&RollCall) -> bool,
 ) -> Result<RollCall, Unheld> {
     let (end, [mut pause, longest]) = (Instant::now() + patience, PAUSES);
-    let started = timeout_at(end, client.full().start_roll_call(prefix, request)).await;
+    let started = timeout_at(end, client.start_roll_call(prefix, request)).await;
     let silent = |_elapsed| Unheld::Failed(Failure::not_running("the node does not answer"));
     let mut found = started.map_err(silent)??;
     while !(found.complete || suffices(&found)) && Instant::now() < end {
         sleep(pause).await;
         pause = longest.min(pause * 2);
-        if let Ok(Ok(later)) = timeout_at(end, client.full().roll_call(prefix, &found.id)).await {
+        if let Ok(Ok(later)) = timeout_at(end, client.roll_call(prefix, &found.id)).await {
             found = later;
         }
     }
@@ -158,7 +160,7 @@ pub(crate) fn lacking_nodes(found: &RollCall) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use kvs_client::full::RollCallNode;
+    use kvs_client::RollCallNode;
 
     use super::*;
 

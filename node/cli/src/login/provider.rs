@@ -4,8 +4,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use kvs_client::full::SignInRequest;
-use kvs_client::{Client, ClientError, ErrorCode, SignInIssuer};
+use kvs_client::{Client, ClientError, ErrorCode, SignInIssuer, SignInRequest};
 use reqwest::Url;
 use sha2::{Digest as _, Sha256};
 

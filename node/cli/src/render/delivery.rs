@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
-use kvs_client::full::RefusalReason;
+use kvs_client::RefusalReason;
 use rustix::process::Signal;
 use tokio::sync::watch::Receiver;
 use tokio::time::sleep;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kvs_client::full::{ClusterStatus, SiteStatus};
+use kvs_client::{ClusterStatus, SiteStatus};
 
 use crate::format::or_dash;
 use crate::output::{self, Table};

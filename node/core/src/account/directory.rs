@@ -63,14 +63,12 @@ impl Directory {
     }
 
     /// Adds the further members of a token's record, after [`Self::put`].
-    #[doc(hidden)]
     pub fn put_token_details(&mut self, token: TokenId, details: TokenDetails) {
         if details != TokenDetails::default() {
             self.details.insert(token, details);
         }
     }
 
-    #[doc(hidden)]
     pub fn token_details(&self, token: TokenId) -> TokenDetails {
         self.details.get(&token).cloned().unwrap_or_default()
     }
@@ -122,7 +120,6 @@ impl Directory {
     }
 
     /// The generation of the valid tokens of a user.
-    #[doc(hidden)]
     pub fn generation(&self, user: UserId) -> Generation {
         let marker = |generation: Generation| Revoked::Token(generation.marker(user));
         match self.revoked.range(marker(Generation::FIRST)..=marker(Generation::LAST)).next_back() {
@@ -132,7 +129,6 @@ impl Directory {
     }
 
     /// Whether a token of this user was revoked, alone or with all others.
-    #[doc(hidden)]
     pub fn is_token_revoked(&self, user: UserId, token: TokenId, now: UnixMillis) -> bool {
         self.is_revoked(&Revoked::Token(token), now)
             || Generation::of_token(token) < self.generation(user)
@@ -201,7 +197,6 @@ impl Directory {
     }
 
     /// One of [`Self::tokens`].
-    #[doc(hidden)]
     pub fn valid_token(&self, id: TokenId, now: UnixMillis) -> Option<&Token> {
         self.token(id, now).filter(|token| {
             self.user_by_id(token.user, now).is_some()
@@ -210,13 +205,11 @@ impl Directory {
     }
 
     /// The tokens with a recorded use, valid or not, and its time.
-    #[doc(hidden)]
     pub fn last_uses(&self) -> impl Iterator<Item = (&Token, UnixSeconds)> {
         self.details.iter().filter_map(|(id, of)| self.tokens.get(id).zip(of.last_used))
     }
 
     /// The scopes that a request with this token has now.
-    #[doc(hidden)]
     pub fn effective_scopes(&self, token: &Token, now: UnixMillis) -> ScopeSet {
         let groups = self.token_details(token.id).groups.unwrap_or_default();
         let user = self.user_by_id(token.user, now).filter(|user| !user.disabled);
@@ -225,13 +218,11 @@ impl Directory {
     }
 
     /// The records of a user's tokens, also of earlier generations, which releases up to 0.4 accept.
-    #[doc(hidden)]
     pub fn token_records(&self, user: UserId) -> impl Iterator<Item = &Token> {
         self.tokens.values().filter(move |token| token.user == user)
     }
 
     /// The tokens that last until they are revoked, with their users.
-    #[doc(hidden)]
     pub fn lasting_tokens(&self, now: UnixMillis) -> impl Iterator<Item = (&User, &Token)> {
         self.tokens(now)
             .filter(|token| is_lasting(token.issued_at, token.expires_at))
@@ -277,7 +268,6 @@ impl Directory {
     }
 
     /// As [`Self::rights`], for a token with the claim `groups`.
-    #[doc(hidden)]
     pub fn rights_with_groups(
         &self,
         kid: &KeyId,
@@ -297,7 +287,6 @@ impl Directory {
     }
 
     /// All rights of a user whom an issuer counts among the members of `further` groups. Deleted groups are ignored.
-    #[doc(hidden)]
     pub fn rights_of(&self, user: &User, further: &[GroupId]) -> Rights {
         let mut rights = Rights { user: user.id, groups: Vec::new(), scopes: user.scopes.clone() };
         let further = further.iter().filter_map(|id| self.group_by_id(*id));

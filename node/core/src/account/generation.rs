@@ -16,7 +16,6 @@ use crate::id::{TokenId, UserId};
 /// The last 48 bits of an id.
 const BITS: u64 = Timestamp::MAX_MILLIS;
 
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Generation(u64);
 

@@ -64,7 +64,6 @@ pub struct Token {
 }
 
 /// The further members of a token's record. Releases up to 0.4 ignore them.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TokenDetails {
     /// The claim `groups`, for lists.

@@ -367,7 +367,6 @@ pub trait Host: Replica {
     }
 
     /// Whether a record that is not purged was deleted or has expired in this time, without its end. In doubt, there is one.
-    #[doc(hidden)]
     fn has_absences(&self, _from: Timestamp, _until: Timestamp) -> bool {
         true
     }

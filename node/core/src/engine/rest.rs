@@ -192,7 +192,6 @@ impl Engine {
     }
 
     /// Saves when this node last synced, for [`Self::cut_off`] after the next start. Call it when the node stops.
-    #[doc(hidden)]
     pub fn save_last_sync<H: Host>(&mut self, host: &mut H) -> Result<(), H::Error> {
         let last = self.rest.recent.values().filter_map(|recent| recent.synced).max();
         let can_save = self.has_data() && !self.stopped && !self.is_withdrawn();

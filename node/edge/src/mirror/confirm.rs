@@ -69,7 +69,6 @@ impl<H: Host> Mirror<H> {
     }
 
     /// Whether the store has all that the last whole answer has announced for a prefix, also what changed modes hide or reveal.
-    #[doc(hidden)]
     pub fn has_stored_all_of(&self, prefix: &str) -> bool {
         let mut prefixes = self.state.status.prefixes.iter().zip(&self.phases);
         self.retry.delay.is_zero()

@@ -106,7 +106,6 @@ pub struct Options {
 }
 
 /// The next thing in a file.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq)]
 pub enum Item<T = Entry> {
     Entry(T),

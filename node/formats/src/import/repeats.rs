@@ -27,7 +27,6 @@ struct Cause {
 
 impl Repeats {
     /// Returns whether the diagnostic is the first of its cause, and so is to be shown.
-    #[doc(hidden)]
     pub fn admits(&mut self, Diagnostic { place, cause, .. }: &Diagnostic) -> bool {
         let [file, line, key] = place.parts();
         self.add_at(file.or(key).or(line).unwrap_or_default(), place.key.as_deref(), cause)

@@ -16,7 +16,6 @@ const MANIFEST_SAMPLE: usize = 8 << 20;
 /// The most bytes of a list of manifests.
 const LIST_SAMPLE: usize = 256 << 20;
 
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct KeyWrite {
     /// Where its entry begins, counted from 1; 0 if that is unknown.
@@ -27,7 +26,6 @@ pub struct KeyWrite {
 }
 
 /// The writes and errors of a file, in its order.
-#[doc(hidden)]
 pub type Writes = Box<dyn Iterator<Item = Result<Item<KeyWrite>, Interrupted>>>;
 
 impl Format {
@@ -56,7 +54,6 @@ impl Format {
 }
 
 /// Reads a file of this format. The segments of `above` precede its names, which become keys by the rules of `keys`.
-#[doc(hidden)]
 pub fn writes(
     above: String,
     format: Format,
@@ -108,7 +105,6 @@ fn parse(raw: RawRecord, above: &str, keys: &Keys) -> Result<KeyWrite, Diagnosti
     Ok(KeyWrite { line: raw.line, record, length: text.len() })
 }
 
-#[doc(hidden)]
 pub fn write_of(entry: Entry, keys: &Keys) -> Item<KeyWrite> {
     write(entry, keys).map_or_else(Item::Invalid, Item::Entry)
 }

@@ -72,7 +72,6 @@ impl Attempts {
 impl Authenticator {
     /// Notes that a token was refused since it expired at `end`. It counts only if it would have been accepted just before.
     /// It is not cached, so the limit for invalid credentials still applies to it.
-    #[doc(hidden)]
     pub async fn note_expired_token(
         &self,
         identities: &Identities,
@@ -96,7 +95,6 @@ impl Authenticator {
     }
 
     /// Does the same for a verified certificate or external token.
-    #[doc(hidden)]
     pub fn note_expired_identity(&self, external: Arc<ExternalIdentity>, now: UnixMillis) {
         let then = last_moment(external.period.end);
         if let Ok(user) = self.external_user(external, then) {

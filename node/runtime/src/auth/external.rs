@@ -41,7 +41,6 @@ impl Authenticator {
     }
 
     /// The IDs of the user and of the issuer's groups, for the token of a sign-in.
-    #[doc(hidden)]
     pub fn ids_of(
         &self,
         external: &ExternalIdentity,

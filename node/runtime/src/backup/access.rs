@@ -19,7 +19,6 @@ use crate::database::edges::terms::{EnrolmentTerms, Terms};
 use crate::database::edges::{EdgeRecord, Edges};
 
 /// What a person must know about a restored data directory.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Findings {
     /// The names of the edges and enrolments that the store is the hub of.

@@ -6,7 +6,7 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use kvs_client::full::Backup;
+use kvs_client::Backup;
 use kvs_core::{NodeId, UnixMillis};
 use thiserror::Error;
 use tokio_util::sync::CancellationToken;

@@ -74,13 +74,11 @@ impl BackupName {
     }
 
     /// The backup with this name, or with an archive of this name.
-    #[doc(hidden)]
     pub fn of_any(text: &str) -> Option<Self> {
         Self::parse(text).or_else(|| Self::of_archive(text))
     }
 
     /// The names of all files that it can have, with that of the manifest last.
-    #[doc(hidden)]
     pub fn files(&self) -> [String; 3] {
         [self.archive(), self.encrypted_archive(), self.manifest()]
     }

@@ -3,7 +3,6 @@
 //! The engine decides that (`node/core/src/engine/start_over.rs`), or a person does by `kvs cluster rejoin CONFIG` or by an
 //! invitation to another cluster.
 
-#[doc(hidden)]
 pub mod obstacles;
 mod rescue;
 

@@ -18,7 +18,6 @@ use uuid::Uuid;
 use super::ClusterError;
 
 /// A test connection to a cluster. The probe only authenticates, so the cluster learns nothing about the node.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Probe {
     credentials: Arc<Credentials>,

@@ -9,7 +9,7 @@ use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvs_client::full::ClusterStatus;
+use kvs_client::ClusterStatus;
 use kvs_core::audit::{Event, Subject};
 use kvs_core::engine::Input;
 use kvs_core::{NodeId, Right};

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvs_client::full::ClusterStatus;
+use kvs_client::ClusterStatus;
 use kvs_core::audit::{Event, Subject};
 use kvs_core::engine::{Cause, Input, PeerReplication, StartOver, allows_rejoin};
 use kvs_core::{NodeId, Right, Timestamp};

@@ -6,8 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_client::Convergence;
-use kvs_client::full::{self as api, ClusterStatus, Membership, PeerStatus, StreamState};
+use kvs_client::{self as api, ClusterStatus, Convergence, Membership, PeerStatus, StreamState};
 use kvs_core::engine::{LogStream, PeerReplication, Phase, ROUND_INTERVALS, ReplicationStatus};
 use kvs_core::members::{Member, MemberState};
 use kvs_core::timekeeper::Now;

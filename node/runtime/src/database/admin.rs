@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-pub use kvs_client::full::Departure;
+pub use kvs_client::Departure;
 use tokio::sync::watch;
 
 #[derive(Debug)]

@@ -13,7 +13,6 @@ const LARGEST_RESPONSES: usize = 6;
 /// Responses take at most the node's limit divided by this.
 const LIMIT_PER_RESPONSES: u64 = 8;
 /// The capacity of [`Pools::waiting_uploads`].
-#[doc(hidden)]
 pub const WAITING_UPLOADS: u16 = 64;
 
 #[derive(Debug)]
@@ -23,13 +22,10 @@ pub struct Pools {
     /// In bytes. Large bodies of requests count too.
     pub responses: Pool,
     /// Requests that wait for memory with the beginning of their bodies: those over HTTP/2, and those without a length.
-    #[doc(hidden)]
     pub waiting_uploads: Pool,
     /// On a shared node, the large bodies that are being read and processed.
-    #[doc(hidden)]
     pub upload_seats: Pool,
     /// On a shared node, the large responses that are being built. One user gets half of the processors.
-    #[doc(hidden)]
     pub response_seats: Pool,
     /// Streams of changes and long polls.
     pub streams: Pool,
@@ -38,7 +34,6 @@ pub struct Pools {
     /// user need threads too.
     pub watcher_reads: Pool,
     /// Streams that send all keys take one of these turns first, so that the other watchers wait for only a few of them.
-    #[doc(hidden)]
     pub loads: Pool,
     /// When all edges return at once, the clients of the hub keep half of its processors.
     pub comparisons: Pool,

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use kvs_client::full::{Instance, InstanceState};
+use kvs_client::{Instance, InstanceState};
 use kvs_core::rate_limit::{RateLimit, RateLimitExceeded};
 use kvs_core::rules;
 use kvs_storage::clock::NodeClock;

@@ -22,10 +22,8 @@ use kvs_core::NodeId;
 pub use self::connection::HubConnection;
 pub(super) use self::connection::renewed_token;
 pub use self::guards::{NotCopied, OwnedElsewhere};
-#[doc(hidden)]
 pub use self::hub_check::HubCheck;
 pub use self::invitation::{device_name, load_invitation, read_invitation, with_named_files};
-#[doc(hidden)]
 pub use self::members::MemberAddresses;
 pub use self::route::check_route;
 pub use self::status::ListedEdge;

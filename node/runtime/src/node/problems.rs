@@ -24,8 +24,8 @@ mod sharing;
 mod sites;
 mod twins;
 
-use kvs_client::full::NodeProblem;
-pub use kvs_client::full::{ProblemCode as Code, Severity, Stops};
+use kvs_client::NodeProblem;
+pub use kvs_client::{ProblemCode as Code, Severity, Stops};
 use kvs_core::NodeId;
 
 pub use self::clock::describe_lead;

@@ -20,7 +20,6 @@ use crate::database::roll_calls::{LIFETIME, Tally};
 /// How often the calls of the last minute are looked after.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-#[doc(hidden)]
 impl Node {
     /// Starts a call that follows the current deployments of these prefixes, and all that this node has accepted so far.
     /// Returns its id.

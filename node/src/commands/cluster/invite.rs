@@ -8,9 +8,7 @@ use kvs_cli::cluster::file::protect_redirected_output;
 use kvs_cli::cluster::joining::until_accounts_are_loaded;
 use kvs_cli::local_nodes::LocalNodes;
 use kvs_cli::{CommandResult, Failure, output};
-use kvs_client::cluster_file::Invitation;
-use kvs_client::full::Phase;
-use kvs_client::{Client, ClusterFile};
+use kvs_client::{Client, ClusterFile, Phase, cluster_file::Invitation};
 use kvs_config::{AdvertiseAddress, Settings};
 use kvs_core::SiteName;
 use kvs_runtime::cluster::{STANDALONE_CLUSTER_FILE, advertised_address, load_own_file};
@@ -158,7 +156,7 @@ fn peer_port(settings: &Settings) -> Result<u16, Failure> {
 /// The file for a node that has no cluster file. Its tokens stay valid only with the secrets that signed them, so this
 /// fails if the node has lost those.
 async fn standalone_file(settings: &Settings, client: &Client) -> Result<ClusterFile, Failure> {
-    let is_member = client.full().health().await?.members.is_some();
+    let is_member = client.health().await?.members.is_some();
     if is_member
         || settings.auth_enabled
         || settings.data_dir.join(STANDALONE_CLUSTER_FILE).exists()
@@ -186,7 +184,6 @@ async fn restart(client: &Client, address: IpAddr, site: Option<&SiteName>) -> C
 async fn serves_at(client: &Client, address: IpAddr, site: Option<&SiteName>) -> bool {
     let site = site.map(SiteName::as_str);
     client
-        .full()
         .cluster()
         .await
         .is_ok_and(|status| status.phase() == Phase::Serving && status.site.as_deref() == site)

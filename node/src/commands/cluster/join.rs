@@ -10,9 +10,10 @@ use clap::Args;
 use kvs_cli::cluster::joining::{check_not_apart, print_joined, until_joined};
 use kvs_cli::config::{SettingFlags, sources};
 use kvs_cli::{CommandResult, Failure, output, question};
-use kvs_client::cluster_file::{Invitation, MAX_SIZE};
-use kvs_client::full::ClusterStatus;
-use kvs_client::{Client, ClusterFile};
+use kvs_client::{
+    Client, ClusterFile, ClusterStatus,
+    cluster_file::{Invitation, MAX_SIZE},
+};
 use kvs_config::{POD_FILE, Seed, Settings};
 use kvs_runtime::backup::start_over::{INVITATION, obstacles};
 use kvs_runtime::cluster::{Probe, StoreSummary, link_port, peer_port};
@@ -93,7 +94,7 @@ impl Join {
         let addresses = seeds.chain(links).collect::<Result<Vec<_>, _>>()?;
         let store = find_store(&node.settings, client.as_ref()).await?;
         let before = match &client {
-            Some(client) => client.full().cluster().await.ok(),
+            Some(client) => client.cluster().await.ok(),
             None => None,
         };
         let former_cluster = store.as_ref().and_then(|store| store.cluster);

@@ -139,7 +139,7 @@ pub(super) fn preview(remote: &Remote, environment: &Environment) {
 fn kept_stores(remote: &Remote, environment: &Environment) -> Result<Vec<KeptStore>, Failure> {
     let mut kept = Vec::new();
     block_on(async {
-        kept = remote.node_client(environment)?.full().cluster().await?.kept_stores;
+        kept = remote.node_client(environment)?.cluster().await?.kept_stores;
         Ok(())
     })?;
     if kept.is_empty() && !remote.json {

@@ -180,7 +180,7 @@ impl Merging {
         options: Options,
         prints_json: bool,
     ) -> Result<Self, Failure> {
-        let status = match client.full().cluster().await {
+        let status = match client.cluster().await {
             Err(standalone) if standalone.status() == Some(404) => None,
             status => Some(status?),
         };

@@ -44,7 +44,7 @@ impl NewSite {
         client: &Client,
     ) -> Result<(Option<SiteName>, Changes), Failure> {
         // A standalone node has no status.
-        let status = client.full().cluster().await.ok();
+        let status = client.cluster().await.ok();
         let inherited = status.as_ref().and_then(|status| status.site.as_ref()?.parse().ok());
         let present = settings.site.clone().or(inherited);
         if let Some((present, wanted)) = present.as_ref().zip(self.own_site.as_ref())
@@ -116,7 +116,7 @@ async fn member_addresses(
     let port = link_port(settings)?;
     let at = |ip: IpAddr| SocketAddr::new(ip, port).to_string();
     let own = host.parse().map_or_else(|_name| format!("{host}:{port}"), at);
-    let peers = client.full().cluster().await?.peers;
+    let peers = client.cluster().await?.peers;
     let is_local_peer =
         |id| peers.iter().any(|peer| peer.id == id && peer.is_joined() && !peer.remote);
     let members = client.members().await?.members;

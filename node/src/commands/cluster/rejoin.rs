@@ -7,8 +7,7 @@ use kvs_cli::cluster::joining::{print_joined, until_joined};
 use kvs_cli::cluster::status::founded_apart;
 use kvs_cli::remote::Remote;
 use kvs_cli::{CommandResult, Failure, block_on, output, question};
-use kvs_client::Client;
-use kvs_client::full::{ClusterStatus, PeerStatus};
+use kvs_client::{Client, ClusterStatus, PeerStatus};
 use kvs_runtime::cluster::refusal_of_site;
 use kvs_system::config::{Environment, existing};
 use kvs_system::time::monotonic;
@@ -76,7 +75,7 @@ impl Rejoin {
     }
 
     async fn rejoin(&self, client: &Client) -> Result<ClusterStatus, Failure> {
-        let before = client.full().cluster().await?;
+        let before = client.cluster().await?;
         if let Some(others) = founded_apart(&before) {
             let name = &before.name;
             let question = format!(
@@ -135,7 +134,7 @@ async fn until_replaced(
 ) -> Result<ClusterStatus, Failure> {
     let deadline = monotonic() + RESTART_TIMEOUT;
     loop {
-        let status = client.full().cluster().await?;
+        let status = client.cluster().await?;
         let (old, new): (Vec<_>, Vec<_>) =
             local_members(&status).partition(|peer| former.contains(&peer.id));
         let is_back = |name: &&String| {
@@ -144,7 +143,7 @@ async fn until_replaced(
         let obstacle = match (old.first(), names.iter().find(|name| !is_back(name))) {
             (None, None) => return Ok(status),
             // This is refused until the node has noticed that nothing answers under that id.
-            (Some(peer), _) => match client.full().forget(&peer.id.to_string()).await {
+            (Some(peer), _) => match client.forget(&peer.id.to_string()).await {
                 Ok(_) => continue,
                 Err(error) => format!("the former id {} is still a member: {error}", peer.id),
             },

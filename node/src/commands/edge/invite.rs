@@ -136,7 +136,7 @@ impl Invite {
 /// No record has the address of a member, so a node knows only those of the members that it has met since its start.
 async fn warn_of_missing_members(client: &Client, known: &[Member]) {
     // A single node has no such status.
-    let Ok(status) = client.full().cluster().await else { return };
+    let Ok(status) = client.cluster().await else { return };
     for peer in &status.peers {
         let is_local_member = peer.standing.as_deref() == Some("joined") && !peer.remote;
         if is_local_member && known.iter().all(|member| member.id != peer.id) {

@@ -179,7 +179,7 @@ fn small_caches(settings: &Settings) -> Changes {
 }
 
 async fn check_stores(invitation: &Invitation, own: &Client, is_known: bool) -> Result<(), String> {
-    let health = own.full().health().await.map_err(|error| error.to_string())?;
+    let health = own.health().await.map_err(|error| error.to_string())?;
     if health.format < Some(Format::Four.number()) {
         return Err("an edge needs data format 4; run `kvs cluster upgrade` first".to_owned());
     }

@@ -25,7 +25,6 @@ pub struct PeerAddresses {
 }
 
 /// [`PeerAddresses`], with the setting `seed_nodes` of the run that has saved them. Releases before 0.5 saved no seeds.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Surroundings {
     #[serde(flatten)]

@@ -234,7 +234,6 @@ impl ChangesCursor {
     }
 
     /// Whether it is getting all of that content, and not only what it lacked on another node.
-    #[doc(hidden)]
     pub fn is_loading(&self) -> bool {
         self.is_scanning() && self.seen().is_some_and(|seen| seen == Seen::default())
     }

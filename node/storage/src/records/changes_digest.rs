@@ -15,7 +15,6 @@ use super::{ChangesCursor, Present, View, head_of, record_reusing};
 use crate::store::{Column, StoreError};
 
 /// A comparison of the reader's digest with that of the store.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct DigestCheck {
     expected: String,
@@ -26,7 +25,6 @@ pub struct DigestCheck {
 }
 
 /// The result of one step of a [`DigestCheck`].
-#[doc(hidden)]
 #[derive(Debug)]
 #[must_use]
 pub enum DigestOutcome {
@@ -49,7 +47,6 @@ impl DigestCheck {
 
 impl View<'_> {
     /// Continues a check with as many rows as one request may read. It decodes no value.
-    #[doc(hidden)]
     pub fn check_digest(
         &self,
         mut check: Box<DigestCheck>,

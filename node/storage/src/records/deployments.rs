@@ -20,8 +20,7 @@ mod reversal;
 
 use std::collections::BTreeMap;
 
-use kvs_client::full::CheckResult;
-use kvs_client::{ChangeAction, DeploymentState};
+use kvs_client::{ChangeAction, CheckResult, DeploymentState};
 use kvs_core::{
     Key, KeyError, Kind, NodeId, Prefix, RecordId, Timestamp, UnixMillis, UserId, Version,
     VersionId, rules,
@@ -31,9 +30,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 pub use self::intent::{Basis, ReplacedSchema, StoredIntent};
-#[doc(hidden)]
 pub use self::intent::{IntentRecord, Provenance};
-#[doc(hidden)]
 pub use self::reversal::{ReversalRecord, StoredReversal};
 use super::{ContentHash, View, versions_in};
 use crate::store::StoreError;

@@ -33,9 +33,9 @@ pub struct Call {
     pub id: String,
     /// Only the call of an edge for its hub has more than one.
     pub prefixes: Vec<String>,
-    /// See [`kvs_client::full::RollCall::deployment`].
+    /// See [`kvs_client::RollCall::deployment`].
     pub deployment: Option<String>,
-    /// See [`kvs_client::full::RollCallRequest::min_uptime`].
+    /// See [`kvs_client::RollCallRequest::min_uptime`].
     pub min_uptime: BTreeMap<String, u64>,
     pub writes: Writes,
 }

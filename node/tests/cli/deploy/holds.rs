@@ -1,8 +1,7 @@
 //! Rollbacks and undos beside the applies that follow them.
 
 use kvs_cli::deploy::unattended::{Outcome, Permitted, Provider, Request};
-use kvs_client::Client;
-use kvs_client::full::DeploymentWriter;
+use kvs_client::{Client, DeploymentWriter};
 
 use super::rights::{ADMINISTERS, OWN_PREFIX};
 use super::{Shop, json_lines, prints};

@@ -1,6 +1,6 @@
 //! Copies of a disk's blocks, which have the same folder on another machine.
 
-use kvs_node::backup::image::Place;
+use kvs_runtime::backup::image::Place;
 
 use crate::support::Machine;
 

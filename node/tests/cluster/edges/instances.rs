@@ -2,18 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use kvs_client::Client;
-use kvs_client::full::{
-    ANY_EDGE, Instance, InstanceState, RollCall, RollCallAnswer, RollCallRequest,
+use kvs_client::{
+    ANY_EDGE, Client, Instance, InstanceState, RollCall, RollCallAnswer, RollCallRequest,
 };
 
 use super::{AUTH, Hub, SHOP, administrator, invite, start_edge, until_value};
 use crate::support::{Application, Home, Site, TwoSites, all_connected, json, last_release, wait};
 
 async fn roll_call(node: &Client, prefix: &str) -> RollCall {
-    let id = node.full().start_roll_call(prefix, &RollCallRequest::default()).await.unwrap().id;
-    let read =
-        async || node.full().roll_call(prefix, &id).await.ok().filter(|found| found.complete);
+    let id = node.start_roll_call(prefix, &RollCallRequest::default()).await.unwrap().id;
+    let read = async || node.roll_call(prefix, &id).await.ok().filter(|found| found.complete);
     wait::until("the roll call is complete", read).await
 }
 
@@ -44,19 +42,13 @@ async fn a_roll_call_reaches_another_site_and_any_node_counts_an_answer() {
         state: InstanceState::Running,
         ..Instance::default()
     };
-    let id = fra[0]
-        .client()
-        .full()
-        .start_roll_call("shop", &RollCallRequest::default())
-        .await
-        .unwrap()
-        .id;
+    let id = fra[0].client().start_roll_call("shop", &RollCallRequest::default()).await.unwrap().id;
     iad[0]
         .client()
         .answer_roll_call(&RollCallAnswer { call: Some(id.clone()), instances: vec![instance] })
         .await;
     let counts = async || {
-        let found = fra[1].client().full().roll_call("shop", &id).await;
+        let found = fra[1].client().roll_call("shop", &id).await;
         found.is_ok_and(|found| {
             found.users.get("anonymous").is_some_and(|all| (all.running, all.refusing) == (1, 1))
         })
@@ -112,11 +104,11 @@ async fn nodes_and_edges_of_the_last_release_never_count_as_success_and_keep_wor
     let nodes = [new.start(), old.with_program(&last_release()).start()];
     all_connected(&[&nodes[0], &nodes[1]]).await;
     let (client, request) = (nodes[0].client(), RollCallRequest::default());
-    let id = client.full().start_roll_call("shop", &request).await.unwrap().id;
+    let id = client.start_roll_call("shop", &request).await.unwrap().id;
     client.put("shop/later", json("1")).await.unwrap();
     nodes[1].wait_for_value("shop/later", "1").await;
     let responses = async || {
-        let found = client.full().roll_call("shop", &id).await.unwrap();
+        let found = client.roll_call("shop", &id).await.unwrap();
         (found.nodes.iter().filter(|node| node.uptime.is_some()).count() == 1).then_some(found)
     };
     assert!(!wait::until("the new node has responded", responses).await.complete);

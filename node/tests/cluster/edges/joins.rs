@@ -17,7 +17,7 @@ async fn a_join_succeeds_with_a_warning_while_one_of_two_nodes_of_the_hub_is_dow
     machine.file("shop.edge", &homes[0].run(format!("edge invite {SHOP}").split(' ')));
     lost.kill();
     let hub = super::administrator(&homes[0]);
-    wait::until("the hub is cut off", async || hub.full().cluster().await.unwrap().cut_off).await;
+    wait::until("the hub is cut off", async || hub.cluster().await.unwrap().cut_off).await;
 
     start(&machine, "shop", "");
     let joined = stderr(&machine.kvs(["edge", "join", "shop.edge", "shop"]).assert().success());

@@ -42,7 +42,7 @@ async fn revoking_the_tokens_of_an_edge_locks_it_out_until_it_is_invited_again()
 async fn the_list_shows_the_token_of_an_edge_with_its_prefixes() {
     let hub = Hub::start("").await;
     hub.invite("shop --pull catalog --pull prices");
-    let listed = hub.root.full().tokens(Some("shop")).await.unwrap().remove(0);
+    let listed = hub.root.tokens(Some("shop")).await.unwrap().remove(0);
     assert_eq!(listed.scopes, ["read", "write", "delete"]);
     assert_eq!(listed.effective_scopes.unwrap(), ["read:catalog", "read:prices"]);
 }
@@ -60,7 +60,7 @@ async fn an_edge_names_its_application_with_an_expired_token() {
         clock.pass(attempt * 5_000);
         assert_eq!(till.whoami().await.unwrap_err().status(), Some(401));
     }
-    let problems = administrator(&clock.home).full().health().await.unwrap().problems.unwrap();
+    let problems = administrator(&clock.home).health().await.unwrap().problems.unwrap();
     let found = problems.iter().find(|one| one.code == "credential-expired");
     assert!(found.is_some_and(|one| one.cause.contains("\"till\"")), "{problems:?}");
     assert!(found.is_some_and(|one| one.next_step.contains("create --user till ")), "{problems:?}");

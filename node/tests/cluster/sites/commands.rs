@@ -1,8 +1,7 @@
 //! What administrators see of sites, and how they remove one.
 
 use assert_cmd::assert::Assert;
-use kvs_client::Convergence;
-use kvs_client::full::ClusterStatus;
+use kvs_client::{ClusterStatus, Convergence};
 
 use super::until_apart;
 use crate::support::{Machine, Process, TwoSites, all_settled, gateway, one_line, stdout, wait};

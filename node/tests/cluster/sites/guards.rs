@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use kvs_client::full::ClusterStatus;
+use kvs_client::ClusterStatus;
 
 use super::{replicate, until_apart};
 use crate::support::{

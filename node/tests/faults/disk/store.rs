@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::path::Path;
 
-use kvs_node::storage::store::{
+use kvs_storage::store::{
     Batch, Column, Flush, Read as _, RocksOptions, RocksStore, Store as _, StoreError,
 };
 use rand::RngExt as _;

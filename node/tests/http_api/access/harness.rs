@@ -9,9 +9,8 @@ use kvs_client::ClusterFile;
 use kvs_config::Settings;
 use kvs_core::audit::{Entry, Event};
 use kvs_core::token::Claims;
-use kvs_node::cluster::own_file_path;
-use kvs_node::storage::audit_log::LogReader;
-use kvs_node::storage::store::Flush;
+use kvs_runtime::cluster::own_file_path;
+use kvs_storage::{audit_log::LogReader, store::Flush};
 use serde_json::{Value, json};
 
 use crate::harness::{Builder, Response, TestNode};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kvs_node::http::server::Server;
+use kvs_api::http::server::Server;
 use reqwest::Client;
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;

@@ -2,9 +2,9 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+use kvs_api::http::{Access, ROUTES, Route};
 use kvs_core::token::{Claims, UnixSeconds};
 use kvs_core::{Right, ScopeSet, TokenId, UserId};
-use kvs_node::http::{Access, ROUTES, Route};
 use serde_json::json;
 use uuid::Uuid;
 

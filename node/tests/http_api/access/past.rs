@@ -5,8 +5,10 @@ use std::time::Duration;
 use kvs_core::{
     Command, Key, Lineage, NodeId, Origin, RecordId, UserId, Version, VersionId, codec,
 };
-use kvs_node::storage::store::{Column, Flush};
-use kvs_node::storage::writer::Write;
+use kvs_storage::{
+    store::{Column, Flush},
+    writer::Write,
+};
 use serde_json::json;
 use uuid::Uuid;
 

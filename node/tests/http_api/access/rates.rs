@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use axum::body::Body;
 use http::Request;
+use kvs_api::http::{App, router};
 use kvs_config::Settings;
-use kvs_node::http::{App, router};
 use serde_json::json;
 use tower::ServiceExt as _;
 

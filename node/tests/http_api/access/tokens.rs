@@ -3,9 +3,9 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
+use kvs_api::http::server::Server;
 use kvs_client::{Client, Watch, WatchEvent};
 use kvs_core::token::UnixSeconds;
-use kvs_node::http::server::Server;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 

@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use axum::body::Body;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
+use kvs_api::http::{BodyRule, ROUTES};
 use kvs_core::audit::Subject;
-use kvs_node::http::{BodyRule, ROUTES};
-use kvs_node::storage::pool::Pool;
+use kvs_storage::pool::Pool;
 use serde_json::json;
 
 use super::harness::SecuredNode;

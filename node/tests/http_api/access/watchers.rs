@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use kvs_api::http::server::Server;
 use kvs_core::Key;
 use kvs_core::access::AccessSettings;
-use kvs_node::http::server::Server;
-use kvs_node::storage::caller::Caller;
+use kvs_storage::caller::Caller;
 use reqwest::Client;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;

@@ -3,10 +3,10 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use kvs_api::http::App;
 use kvs_config::Settings;
 use kvs_core::Format;
-use kvs_node::http::App;
-use kvs_node::node::running::Running;
+use kvs_runtime::node::running::Running;
 use kvs_system::time::ManualClock;
 use tempfile::TempDir;
 use tokio::sync::OnceCell;

@@ -3,8 +3,8 @@
 use std::io;
 use std::time::Duration;
 
+use kvs_api::http::server::Server;
 use kvs_config::Settings;
-use kvs_node::http::server::Server;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 

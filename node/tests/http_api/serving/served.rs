@@ -3,10 +3,10 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use kvs_api::http::server::{Server, Tls};
 use kvs_client::{Client, PutOptions, Value};
 use kvs_config::Settings;
-use kvs_node::http::server::{Server, Tls};
-use kvs_node::node::Node;
+use kvs_runtime::node::Node;
 use kvs_system::time::ManualClock;
 use kvs_testing::loopback;
 use tokio::task::JoinHandle;

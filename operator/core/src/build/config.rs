@@ -187,7 +187,6 @@ impl LiveConfig {
 
     /// Returns the `wanted` settings that may replace the present ones now. A first backup schedule waits until all
     /// pods have the template with `template_hash`, since earlier pods may lack its target and recipients.
-    #[doc(hidden)]
     pub fn next_settings(
         &self,
         mut wanted: Map<String, Value>,

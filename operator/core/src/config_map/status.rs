@@ -36,7 +36,6 @@ pub struct Deployed {
 
 impl Deployed {
     /// The note of the event for a change.
-    #[doc(hidden)]
     pub fn describe(&self, map: &KvsConfigMap) -> String {
         let how = match (&self.not_atomic, &self.deployment) {
             (Some(reason), _) => format!(" key by key, since {reason}"),

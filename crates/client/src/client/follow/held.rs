@@ -3,7 +3,7 @@
 use super::FollowEvent;
 use crate::client::watch::Received;
 use crate::client::watch::copying::Mark;
-use crate::{FullChange, WatchUpdate};
+use crate::{Change, WatchUpdate};
 
 /// Beyond this, the changes are returned although they are not whole. It is several times the size of the largest batch.
 const MAX_BYTES: usize = 64 << 20;
@@ -13,7 +13,7 @@ const CHANGE_BYTES: usize = 256;
 /// It outlasts connections, since the next one continues after the last change.
 #[derive(Default)]
 pub(super) struct Held {
-    changes: Vec<FullChange>,
+    changes: Vec<Change>,
     bytes: usize,
     /// Whether the last changes were returned as not whole.
     has_warned: bool,
@@ -32,8 +32,8 @@ impl Held {
     ) -> Option<FollowEvent> {
         match received {
             Received::Event(FollowEvent::Update(
-                WatchUpdate::Change(full) | WatchUpdate::Older(full),
-            )) => self.hold(full),
+                WatchUpdate::Change(change) | WatchUpdate::Older(change),
+            )) => self.hold(change),
             Received::Event(
                 event @ (FollowEvent::Update(WatchUpdate::Reset(_)) | FollowEvent::StoreReplaced),
             ) => {
@@ -51,10 +51,10 @@ impl Held {
         }
     }
 
-    fn hold(&mut self, full: FullChange) -> Option<FollowEvent> {
-        let value = full.value.as_ref().map_or(0, |value| value.as_bytes().len());
-        self.bytes += CHANGE_BYTES + full.change.key.len() + full.change.cursor.len() + value;
-        self.changes.push(full);
+    fn hold(&mut self, change: Change) -> Option<FollowEvent> {
+        let value = change.value.as_ref().map_or(0, |value| value.as_bytes().len());
+        self.bytes += CHANGE_BYTES + change.key.len() + change.cursor.len() + value;
+        self.changes.push(change);
         (self.bytes > MAX_BYTES).then(|| self.release(false))
     }
 
@@ -78,10 +78,19 @@ mod tests {
 
     fn put(bytes: usize) -> Received<FollowEvent> {
         let (op, key, id, cursor) = (ChangeOp::Put, String::new(), Uuid::nil(), String::new());
-        let change = Change { op, key, uuid: id, timestamp: 0, origin: id, expires: None, cursor };
-        let value = Some(Value::bytes("text/plain", vec![0; bytes]));
-        let full = FullChange { change, order: None, value };
-        Received::Event(FollowEvent::Update(WatchUpdate::Change(full)))
+        let (order, value) = (None, Some(Value::bytes("text/plain", vec![0; bytes])));
+        let change = Change {
+            op,
+            key,
+            uuid: id,
+            timestamp: 0,
+            origin: id,
+            expires: None,
+            cursor,
+            order,
+            value,
+        };
+        Received::Event(FollowEvent::Update(WatchUpdate::Change(change)))
     }
 
     /// The number of changes in each event `Settled`, and whether they are whole.

@@ -13,8 +13,7 @@ use tokio::time::{Instant, sleep};
 use crate::client::add_parameter;
 use crate::client::watch::copying::Preferences;
 use crate::{
-    ChangeOp, ChangesQuery, Client, ClientError, ErrorCode, FullChange, SESSION_INVALID, Selection,
-    Value,
+    Change, ChangeOp, ChangesQuery, Client, ClientError, ErrorCode, SESSION_INVALID, Selection,
 };
 
 /// The most changes that a node returns on a page.
@@ -28,11 +27,11 @@ pub(in crate::client) const MAX_UNSELECTED: usize = 10_000;
 
 /// One read of a selection. Call [`Self::advance`] until it ends.
 #[derive(Debug)]
-pub struct Listing {
+pub(crate) struct Listing {
     pub(super) selection: Selection,
     query: ChangesQuery,
     /// The last change of each selected key.
-    pub(crate) changes: BTreeMap<String, FullChange>,
+    pub(crate) changes: BTreeMap<String, Change>,
     pub(crate) is_whole: bool,
     /// For how long the keys at an edge had not followed its hub at the last page.
     pub(super) stale: Option<Duration>,
@@ -46,7 +45,7 @@ pub struct Listing {
 
 /// How far a [`Listing`] has got.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ListingProgress {
+pub(super) enum ListingProgress {
     /// It needs another request.
     More,
     /// It can be merged.
@@ -57,7 +56,7 @@ pub enum ListingProgress {
 
 #[derive(Deserialize)]
 struct Page {
-    items: Vec<FullChange>,
+    items: Vec<Change>,
     next: Option<String>,
     /// Nodes of 0.2 do not report this.
     whole: Option<bool>,
@@ -84,13 +83,11 @@ impl Listing {
         }
     }
 
-    /// The values so far.
-    pub fn values(&self) -> impl Iterator<Item = &Value> {
-        self.changes.values().filter_map(|full| full.value.as_ref())
-    }
-
     /// Reads the next page.
-    pub async fn advance(&mut self, client: &Client) -> Result<ListingProgress, ClientError> {
+    pub(super) async fn advance(
+        &mut self,
+        client: &Client,
+    ) -> Result<ListingProgress, ClientError> {
         // A query without prefixes would list all keys.
         if self.selection == Selection::default() {
             self.is_whole = true;
@@ -101,8 +98,8 @@ impl Listing {
             page => page?,
         };
         (self.query.after, self.stale) = (Some(cursor), stale.map(Duration::from_secs));
-        for full in items {
-            self.add(full);
+        for change in items {
+            self.add(change);
         }
         if next.is_some() {
             self.pages += 1;
@@ -132,16 +129,14 @@ impl Listing {
     }
 
     /// Behind a load balancer, an older change may follow a later one.
-    fn add(&mut self, full: FullChange) {
-        if !self.selection.has_key(&full.change.key) {
+    fn add(&mut self, change: Change) {
+        if !self.selection.has_key(&change.key) {
             self.unselected += 1;
             return;
         }
-        let is_later = |known: &FullChange| known.order <= full.order;
-        if full.change.op != ChangeOp::Metadata
-            && self.changes.get(&full.change.key).is_none_or(is_later)
-        {
-            self.changes.insert(full.change.key.clone(), full);
+        let is_later = |known: &Change| known.order <= change.order;
+        if change.op != ChangeOp::Metadata && self.changes.get(&change.key).is_none_or(is_later) {
+            self.changes.insert(change.key.clone(), change);
         }
     }
 }

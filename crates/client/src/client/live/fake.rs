@@ -13,8 +13,7 @@ use super::start::Origin;
 use super::state::Shared;
 use crate::client::{encode, watch::copying::Mark};
 use crate::{
-    BindBuilder, BindError, Bound, Change, ChangeOp, ClientError, FullChange, Live, LiveBuilder,
-    Value,
+    BindBuilder, BindError, Bound, Change, ChangeOp, ClientError, Live, LiveBuilder, Value,
 };
 
 /// There are no heartbeats, so a copy counts as current until the end of time.
@@ -44,7 +43,7 @@ pub struct FakeStore(Arc<Mutex<Content>>);
 #[derive(Default)]
 struct Content {
     /// The last write of each key that has a value.
-    puts: BTreeMap<String, FullChange>,
+    puts: BTreeMap<String, Change>,
     listeners: Vec<Listener>,
 }
 
@@ -53,7 +52,7 @@ struct Listener {
     notify: Notify,
 }
 
-type Notify = Box<dyn FnMut(&[FullChange]) + Send>;
+type Notify = Box<dyn FnMut(&[Change]) + Send>;
 
 impl FakeStore {
     /// A store with these keys. [`FakeStore::default`] is an empty one.
@@ -99,7 +98,7 @@ impl FakeStore {
     /// Gives a copy the content, and then each change.
     pub(super) fn feed(&self, copy: Shared) {
         let shared = copy.clone();
-        let notify = move |changes: &[FullChange]| {
+        let notify = move |changes: &[Change]| {
             let changes = changes.iter().cloned().map(Input::Change);
             for input in
                 changes.chain([Input::Mark(Mark::CaughtUp { lacks: None, is_whole: true })])
@@ -121,12 +120,12 @@ impl FakeStore {
         content.listeners.push(listener);
     }
 
-    fn commit(&self, changes: &[FullChange]) {
+    fn commit(&self, changes: &[Change]) {
         let mut content = self.lock();
-        for full in changes {
-            match full.value {
-                Some(_) => content.puts.insert(full.change.key.clone(), full.clone()),
-                None => content.puts.remove(&full.change.key),
+        for change in changes {
+            match change.value {
+                Some(_) => content.puts.insert(change.key.clone(), change.clone()),
+                None => content.puts.remove(&change.key),
             };
         }
         content.listeners.retain(|listener| !listener.copy.read().is_stopped());
@@ -164,9 +163,9 @@ fn at_once<F: IntoFuture>(start: F) -> F::Output {
     start.into_future().now_or_never().expect("the start from a fake store waits for nothing")
 }
 
-fn change(key: &str, value: Option<Value>) -> Result<FullChange, ClientError> {
+fn change(key: &str, value: Option<Value>) -> Result<Change, ClientError> {
     encode(key)?;
-    let change = Change {
+    Ok(Change {
         op: if value.is_some() { ChangeOp::Put } else { ChangeOp::Delete },
         key: key.strip_prefix('/').unwrap_or(key).to_owned(),
         uuid: Uuid::new_v4(),
@@ -174,6 +173,7 @@ fn change(key: &str, value: Option<Value>) -> Result<FullChange, ClientError> {
         origin: Uuid::nil(),
         expires: None,
         cursor: String::new(),
-    };
-    Ok(FullChange { change, order: None, value })
+        order: None,
+        value,
+    })
 }

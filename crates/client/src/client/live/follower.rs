@@ -9,15 +9,15 @@ use uuid::Uuid;
 use super::instance::Respondent;
 use super::replica::{Effects, Freshness, Input, Moment, RELOAD_INTERVAL, RELOAD_SOON, Replica};
 use super::{millis, now};
-use crate::client::follow::listing::MAX_UNSELECTED;
+use crate::client::follow::listing::{Listing, MAX_UNSELECTED};
 use crate::client::follow::read::Read;
 use crate::client::retry;
 use crate::client::servers::SECOND;
 use crate::client::watch::Received;
 use crate::client::watch::copying::{Mark, Preferences, SETTLE};
 use crate::{
-    Change, ChangeOp, ChangesQuery, ClientError, Follow, FollowEvent, FullChange, Listing,
-    Selection, TreeItem, VersionDigest, WatchUpdate,
+    Change, ChangeOp, ChangesQuery, ClientError, Follow, FollowEvent, Selection, TreeItem,
+    VersionDigest, WatchUpdate,
 };
 
 /// How long the stream may wait for the read that extends the session.
@@ -209,8 +209,8 @@ impl<H: Holder> Follower<H> {
         }
         match received {
             Some(Received::Mark(mark)) => Ok(self.apply(Input::Mark(mark), stream)),
-            Some(Received::Event(FollowEvent::Update(WatchUpdate::Change(full)))) => {
-                self.change(full, stream)
+            Some(Received::Event(FollowEvent::Update(WatchUpdate::Change(change)))) => {
+                self.change(change, stream)
             }
             Some(Received::Event(event)) => Ok(self.note(event, stream)),
             None => Ok(Step::default()),
@@ -261,8 +261,8 @@ impl<H: Holder> Follower<H> {
         Step { event: Some(event), ..input.map_or_default(|input| self.apply(input, stream)) }
     }
 
-    fn change(&mut self, full: FullChange, stream: &mut Follow) -> Result<Step, ClientError> {
-        let Change { op, key, uuid, timestamp, .. } = &full.change;
+    fn change(&mut self, change: Change, stream: &mut Follow) -> Result<Step, ClientError> {
+        let Change { op, key, uuid, timestamp, .. } = &change;
         let is_selected = |keys: &Selection| {
             keys.has_key(key) || *op == ChangeOp::Metadata && keys.has_below(key)
         };
@@ -278,8 +278,8 @@ impl<H: Holder> Follower<H> {
             if self.unselected > MAX_UNSELECTED && self.loader == Loader::Stream {
                 self.load_by_requests(stream);
             }
-        } else if *op != ChangeOp::Put || full.value.is_some() {
-            return Ok(self.apply(Input::Change(full), stream));
+        } else if *op != ChangeOp::Put || change.value.is_some() {
+            return Ok(self.apply(Input::Change(change), stream));
         } else if self.loader == Loader::Requests {
             self.reread_pause = FIRST_REREAD;
             self.reload_within(COMMIT_TIME);
@@ -373,13 +373,10 @@ fn spread(pause: Duration) -> Duration {
     pause.div_f64(2.0).mul_f64(1.0 + share)
 }
 
-fn as_change(TreeItem { key, uuid, timestamp, expires, value }: TreeItem) -> FullChange {
+fn as_change(TreeItem { key, uuid, timestamp, expires, value }: TreeItem) -> Change {
     let (op, origin, cursor) = (ChangeOp::Put, Uuid::nil(), String::new());
-    FullChange {
-        change: Change { op, key, uuid, timestamp, origin, expires, cursor },
-        order: None,
-        value: Some(value),
-    }
+    let (order, value) = (None, Some(value));
+    Change { op, key, uuid, timestamp, origin, expires, cursor, order, value }
 }
 
 #[cfg(test)]

@@ -7,9 +7,8 @@ use tokio::time::Instant;
 use super::follower::{Follower, Holder};
 use super::millis;
 use super::replica::Freshness;
-use crate::Follow;
 use crate::client::settings::variable;
-use crate::full::{Instance, InstanceState, RefusalReason, RollCallAnswer};
+use crate::{Follow, Instance, InstanceState, RefusalReason, RollCallAnswer};
 
 /// The ids of calls that are remembered. Each new stream repeats those of the last ten seconds.
 const REMEMBERED_CALLS: usize = 256;

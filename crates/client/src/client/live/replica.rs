@@ -13,7 +13,7 @@ use self::load::{Basis, History, Hold, Load};
 use self::orders::Orders;
 use super::cache::Saved;
 use crate::client::watch::copying::{ANY_TIME, Mark, Opening};
-use crate::{ChangeOp, FullChange, Selection, TreeItem};
+use crate::{Change, ChangeOp, Selection, TreeItem};
 
 /// The longest time between two reloads. Nodes before 0.5 do not report every change of permissions, and none reports that a key
 /// has got another owner.
@@ -70,13 +70,13 @@ pub(super) struct Replica {
 #[derive(Debug)]
 pub(super) enum Input {
     Opened(Opening),
-    Change(FullChange),
+    Change(Change),
     Reset {
         has_only_purged: bool,
     },
     /// All keys were read with requests.
     Read {
-        changes: Vec<FullChange>,
+        changes: Vec<Change>,
         is_behind: bool,
         is_whole: bool,
     },
@@ -204,10 +204,10 @@ impl Replica {
         let mut effects = Effects::default();
         match input {
             Input::Opened(opening) => self.open(opening),
-            Input::Change(full) if full.change.op == ChangeOp::Metadata => {
-                self.note_metadata(full.order);
+            Input::Change(change) if change.op == ChangeOp::Metadata => {
+                self.note_metadata(change.order);
             }
-            Input::Change(full) => self.change(full),
+            Input::Change(change) => self.change(change),
             Input::Reset { has_only_purged } => self.reset(has_only_purged),
             Input::Read { changes, is_behind, is_whole } => {
                 self.take_read(changes, is_behind);
@@ -248,7 +248,8 @@ impl Replica {
         }
     }
 
-    fn change(&mut self, FullChange { change, order, value }: FullChange) {
+    fn change(&mut self, mut change: Change) {
+        let (order, value) = (change.order.take(), change.value.take());
         let Some(name) = self.name(&change.key).map(str::to_owned) else { return };
         self.note_settled(false);
         let shown =

@@ -15,8 +15,7 @@ use super::tasks::Tasks;
 use super::updates::Updates;
 use crate::client::servers::{FIRST_PATIENCE, Servers};
 use crate::client::{retry, trim_prefix};
-use crate::full::{Instance, RefusalReason};
-use crate::{Client, ClientError};
+use crate::{Client, ClientError, Instance, RefusalReason};
 
 const NO_CONTENT: &str = "no node has delivered the content in time";
 

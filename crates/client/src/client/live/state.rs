@@ -11,8 +11,7 @@ use super::cache::Saved;
 use super::error::{BindError, InvalidConfig};
 use super::instance::Acceptance;
 use super::replica::{Effects, Freshness, Input, Items, Moment, Replica};
-use crate::full::RefusalReason;
-use crate::{Client, TreeItem};
+use crate::{Client, RefusalReason, TreeItem};
 
 const CUT_OFF: &str = "the node reaches no other member";
 const LAGGING: &str = "the copy lags behind the node, or may have only a part of a batch";

@@ -8,8 +8,7 @@ use super::instance::{Acceptance, Respondent};
 use super::replica::{Effects, Freshness, Input, Moment, RELOAD_SOON, Replica};
 use crate::client::servers::SECOND;
 use crate::client::watch::{copying::SETTLE, is_invalid_request};
-use crate::full::Instance;
-use crate::{Follow, FollowEvent, Selection, Stored};
+use crate::{Follow, FollowEvent, Instance, Selection, Stored};
 
 /// The values of a [`Selection`], kept current by the rules of [`Client::bind`](crate::Client::bind).
 ///

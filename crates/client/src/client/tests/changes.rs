@@ -17,7 +17,7 @@ fn put(key: &str, fields: &str) -> String {
 
 async fn next_value(watch: &mut Watch) -> (String, Option<Value>) {
     match watch.next_update().await {
-        Some(Ok(WatchUpdate::Change(full))) => (full.change.key, full.value),
+        Some(Ok(WatchUpdate::Change(change))) => (change.key, change.value),
         other => panic!("{other:?}"),
     }
 }

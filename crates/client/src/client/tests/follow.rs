@@ -12,6 +12,7 @@ use wiremock::{
 };
 
 use super::{change, event, events, paths, problem_of_kind, server};
+use crate::client::follow::listing::Listing;
 use crate::client::retry::backoff;
 use crate::{
     ChangesQuery, Client, Endpoint, Endpoints, ErrorClass, Follow, FollowEvent, Readiness,
@@ -56,7 +57,7 @@ async fn follow(first: &Endpoint, second: &Endpoint) -> Follow {
 
 async fn next_key(follow: &mut Follow) -> String {
     match follow.next().await {
-        Ok(WatchUpdate::Change(full)) => full.change.key,
+        Ok(WatchUpdate::Change(change)) => change.key,
         other => panic!("{other:?}"),
     }
 }
@@ -152,18 +153,16 @@ async fn a_node_that_lacks_the_session_is_followed_only_if_it_knows_the_cursor()
 }
 
 #[tokio::test]
-#[expect(deprecated, reason = "released callers read into a `Content`")]
 async fn a_node_that_is_cut_off_is_left_for_one_that_the_source_lists_later() {
     let empty = ResponseTemplate::new(200).set_body_json(json!({ "items": [], "cursor": "c" }));
     let (_first, cut_off) = node("cut off", empty.clone().append_header("kvs-cut-off", "9")).await;
     let (_second, better) = node("better", empty).await;
     let source = Arc::new(Listed(Mutex::new(vec![cut_off.clone()])));
     let mut follow = Follow::new(source.clone(), &cut_off.client);
-    let (mut content, mut selection) = (crate::Content::default(), Selection::default());
+    let mut selection = Selection::default();
     selection.add_below("a");
-    content.select(selection);
     assert!(matches!(follow.next_event().await, FollowEvent::Connected(_)));
-    follow.read_into(&mut content, || 0).await.expect("read");
+    follow.read_selection(Listing::of(selection, Duration::ZERO)).await.expect("read");
     assert!(follow.cut_off() >= Some(Duration::from_secs(9)));
 
     source.0.lock().expect("not poisoned").push(better);

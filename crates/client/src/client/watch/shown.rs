@@ -85,7 +85,17 @@ mod tests {
 
     fn insert(shown: &mut Shown, op: ChangeOp, key: &str, order: &str) -> Novelty {
         let (key, id, cursor) = (key.to_owned(), Uuid::nil(), String::new());
-        let change = Change { op, key, uuid: id, timestamp: 0, origin: id, expires: None, cursor };
+        let change = Change {
+            op,
+            key,
+            uuid: id,
+            timestamp: 0,
+            origin: id,
+            expires: None,
+            cursor,
+            order: None,
+            value: None,
+        };
         shown.insert(&change, order)
     }
 

@@ -3,8 +3,7 @@
 pub(crate) mod admin;
 pub(crate) mod site;
 
-use kvs_client::full::{self as api, ClusterStatus};
-use kvs_client::{Member, Members};
+use kvs_client::{self as api, ClusterStatus, Member, Members};
 use kvs_core::engine::{PeerReplication, ReplicationStatus};
 use kvs_core::failure_detector::Liveness;
 use kvs_network::failure_detector::KnownNode;

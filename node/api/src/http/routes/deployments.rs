@@ -1,11 +1,10 @@
 //! `/kv/{prefix}/_deployments`, `_deployment`, `_delivery`, `_reversals` and `_holds`.
 
 use http::StatusCode;
-use kvs_client::full::{
-    Delivery, Deployment, DeploymentDetails, DeploymentRequest, Reversal, ReversalReport,
-    ReversalRequest,
+use kvs_client::{
+    Delivery, Deployment, DeploymentDetails, DeploymentPatch, DeploymentPreview, DeploymentRequest,
+    Page, RefusedChange, Reversal, ReversalReport, ReversalRequest,
 };
-use kvs_client::{DeploymentPatch, DeploymentPreview, Page, RefusedChange};
 use kvs_core::Prefix;
 use kvs_storage::records::Cursor as _;
 use utoipa::openapi::schema::{AdditionalProperties, ObjectBuilder};

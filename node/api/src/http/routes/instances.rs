@@ -4,7 +4,7 @@
 //! the undo of a rollout.
 
 use http::StatusCode;
-use kvs_client::full::{RollCall, RollCallAnswer, RollCallRequest};
+use kvs_client::{RollCall, RollCallAnswer, RollCallRequest};
 use kvs_core::Prefix;
 
 use crate::http::handler::json_body;

@@ -2,8 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kvs_client::NodeDelivery;
-use kvs_client::full::{Delivery, DeploymentKind, DeploymentLimits};
+use kvs_client::{Delivery, DeploymentKind, DeploymentLimits, NodeDelivery};
 use kvs_core::{Key, Kind, NodeId, Prefix, Right, UnixMillis};
 use kvs_runtime::database::deployments::DeployedPrefix;
 use kvs_storage::records::View;

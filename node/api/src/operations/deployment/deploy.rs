@@ -1,8 +1,8 @@
 //! Checks a deployment, and writes it with its records.
 
-use kvs_client::DeploymentChange;
-use kvs_client::full::{
-    Deployment, DeploymentKind, DeploymentRequest, DeploymentWriter, LastStage, MAX_NAME_BYTES,
+use kvs_client::{
+    Deployment, DeploymentChange, DeploymentKind, DeploymentRequest, DeploymentWriter, LastStage,
+    MAX_NAME_BYTES,
 };
 use kvs_core::{Format, Key, Prefix, Right, Timestamp, UnixMillis};
 use kvs_runtime::database::deployments::DeployedPrefix;

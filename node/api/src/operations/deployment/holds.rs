@@ -5,8 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use kvs_client::Page;
-use kvs_client::full::{DeploymentKind, Reversal, ReversalReport};
+use kvs_client::{DeploymentKind, Page, Reversal, ReversalReport};
 use kvs_core::bad_values::Mark;
 use kvs_core::{Key, Prefix, Right, UserId};
 use kvs_storage::records::View;

@@ -3,8 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use kvs_client::full::{Deployment, DeploymentDetails};
-use kvs_client::{ChangeAction, DeploymentChange, Page};
+use kvs_client::{ChangeAction, Deployment, DeploymentChange, DeploymentDetails, Page};
 use kvs_core::{Key, Prefix, RecordId, Right, UnixMillis};
 use kvs_storage::records::deployments::ChangedKey;
 use kvs_storage::records::{Cursor, View};

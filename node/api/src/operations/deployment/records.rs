@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use kvs_client::full::DeploymentKind;
-use kvs_client::{ChangeAction, DeploymentState};
+use kvs_client::{ChangeAction, DeploymentKind, DeploymentState};
 use kvs_core::Condition;
 use kvs_runtime::database::deployments::DeployedPrefix;
 use kvs_storage::records::deployments::{

@@ -6,8 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use kvs_client::MAX_ATOMIC_KEYS;
-use kvs_client::full::{DeploymentKind, ReversalReport};
+use kvs_client::{DeploymentKind, MAX_ATOMIC_KEYS, ReversalReport};
 use kvs_core::bad_values::{Document, Facts, Mark};
 use kvs_core::{Body, Condition, Key, RecordId, UnixMillis};
 use kvs_storage::records::deployments::{

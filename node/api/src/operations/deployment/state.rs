@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kvs_client::DeploymentState;
-use kvs_client::full::{CheckResult, Deployment};
+use kvs_client::{CheckResult, Deployment, DeploymentState};
 use kvs_core::{Condition, Key, Prefix, Right};
 use kvs_storage::records::deployments::{Current, DeploymentRecords, StoredEntry};
 use kvs_storage::writer::Write;

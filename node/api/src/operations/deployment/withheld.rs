@@ -1,7 +1,6 @@
 //! Finds the edges from which a mode keeps a part of a deployment. They confirm it all the same, since such keys look absent.
 
-use kvs_client::ChangeAction;
-use kvs_client::full::WithheldKey;
+use kvs_client::{ChangeAction, WithheldKey};
 use kvs_core::access::{Action, Principal, authorize};
 use kvs_core::{GroupId, Key, Right, Scope, ScopeSet, UnixMillis, UserId};
 use kvs_edge::{is_within, overlap};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kvs_client::full::ANY_EDGE;
+use kvs_client::ANY_EDGE;
 use kvs_core::access::{AccessDecision, Action};
 use kvs_core::session::Session;
 use kvs_core::{Head, Key, Right, Timestamp, UserId, Version};

@@ -2,7 +2,7 @@
 //!
 //! Versions of other nodes are never checked, as with schemas. Neither is metadata, so that a mode can always be narrowed.
 
-use kvs_client::full::VERSION_BYTES;
+use kvs_client::VERSION_BYTES;
 use kvs_core::quota::Usage;
 use kvs_core::{Key, PermissionGuard, Value};
 use kvs_storage::quotas::Reservation;

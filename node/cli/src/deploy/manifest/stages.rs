@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Component, Path, PathBuf};
 
-use kvs_client::full::ANY_EDGE;
+use kvs_client::ANY_EDGE;
 use kvs_formats::diagnostic::{Diagnostic, Remedy};
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error, MapAccess, Visitor};

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use kvs_client::full::{RefusalReason, RollCallNode};
+use kvs_client::{RefusalReason, RollCallNode};
 
 use super::*;
 

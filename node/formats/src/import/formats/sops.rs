@@ -5,7 +5,6 @@ mod scalars;
 use kvs_system::text::escaped;
 use serde_json::{Map, Value};
 
-#[doc(hidden)]
 pub use self::scalars::{restore_strings, rounded_numbers};
 use super::{Syntax, members};
 
@@ -23,14 +22,12 @@ pub fn is_encrypted(text: &str) -> bool {
 }
 
 /// Whether a text is a file of SOPS, or one of its values, as Kustomize makes them of the lines of a `.env` file.
-#[doc(hidden)]
 pub fn is_ciphertext(text: &str) -> bool {
     text.trim_start_matches('"').starts_with(ENCRYPTED) || is_encrypted(text)
 }
 
 /// A name for an encrypted file by which SOPS finds its format. It knows only the last extension, so a name such as
 /// `production.env.enc` needs another.
-#[doc(hidden)]
 pub fn name_with_format(name: &str, text: &str) -> String {
     let has_line = |start| text.lines().any(|line| line.starts_with(start));
     let extension = match members(text.trim()) {

@@ -91,7 +91,6 @@ impl Syntax {
 impl Content {
     /// The value of a file in a folder. It has the bytes of the file without a byte-order mark, except that JSON, YAML and
     /// TOML are converted to UTF-8. The aliases of YAML may add only `max_expansion` bytes.
-    #[doc(hidden)]
     pub fn of_file_within(
         name: &str,
         bytes: &[u8],
@@ -117,7 +116,6 @@ impl Content {
 }
 
 /// Finds what Git leaves in place of the content of a file. The text may be only the start of the file.
-#[doc(hidden)]
 pub fn checkout_fault(text: &str) -> Option<Diagnostic> {
     if text.starts_with(LFS_POINTER) {
         return Some("it is a pointer of Git LFS, not the content; run `git lfs pull`".into());
@@ -131,7 +129,6 @@ pub fn checkout_fault(text: &str) -> Option<Diagnostic> {
 
 /// Describes the first name that occurs twice in one object. That is valid JSON, but programs disagree about its meaning.
 /// The text may be only the start of the file.
-#[doc(hidden)]
 pub fn first_repeated_name(json: &str) -> Option<Diagnostic> {
     // Arrays have a set too, which stays empty.
     let mut open: Vec<HashSet<String>> = Vec::new();

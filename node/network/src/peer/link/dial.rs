@@ -37,7 +37,6 @@ impl LinkEndpoint {
     }
 
     /// Checks that a node of another site of this cluster answers, and opens no link.
-    #[doc(hidden)]
     pub async fn probe(&self, address: SocketAddr) -> Result<(), LinkError> {
         let stream = self.client.connect_tcp(address).await?;
         let after = self.client.limits.connect;

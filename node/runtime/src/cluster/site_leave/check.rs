@@ -1,6 +1,6 @@
 //! Whether a site can leave without losing data or separating other sites, and in which order its members do.
 
-use kvs_client::full::{ClusterStatus, PeerStatus, Phase, SiteStatus};
+use kvs_client::{ClusterStatus, PeerStatus, Phase, SiteStatus};
 use kvs_core::NodeId;
 use thiserror::Error;
 

@@ -1,6 +1,6 @@
 //! Sites and links as the API shows them.
 
-use kvs_client::full::{self as api, LinkStatus, PeerStatus, SiteStatus};
+use kvs_client::{self as api, LinkStatus, PeerStatus, SiteStatus};
 use kvs_core::NodeId;
 use kvs_core::engine::{SiteConnection, SiteReplication};
 use kvs_core::members::MemberRecords;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kvs_client::full::{Instance, InstanceState, UserInstances};
+use kvs_client::{Instance, InstanceState, UserInstances};
 use kvs_edge::overlap;
 use kvs_storage::records::roll_calls::Call;
 use serde::{Deserialize, Serialize};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_client::full::RevokedTokens;
+use kvs_client::RevokedTokens;
 use kvs_core::account::{
     AccountPath, AccountRecord, Directory, KeyId, MissingScope, Name, Revocation, Revoked,
     SigningKey, Token, TokenDetails, User, may_change,
@@ -61,7 +61,6 @@ impl AccountAdmin<'_> {
     }
 
     /// Creates a token that lasts until it is revoked. The route must have checked that the caller may do so.
-    #[doc(hidden)]
     pub async fn create_lasting_token(
         &self,
         user: Option<Name>,
@@ -80,7 +79,6 @@ impl AccountAdmin<'_> {
     }
 
     /// Creates the token of `kvs login`, for a user who has signed in at an issuer that names these groups.
-    #[doc(hidden)]
     pub async fn login_token(
         node: &Arc<Node>,
         user: UserId,
@@ -183,7 +181,6 @@ impl AccountAdmin<'_> {
     /// # Errors
     ///
     /// The user does not exist, or has a scope that the caller lacks.
-    #[doc(hidden)]
     pub async fn revoke_tokens_of(&self, name: &Name) -> Result<RevokedTokens, AccountError> {
         let (authenticator, now) =
             (self.node.database().authenticator(), self.node.database().now());

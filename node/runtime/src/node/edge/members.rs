@@ -17,7 +17,6 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_ADDRESSES: usize = 32;
 
 /// Where clients reach the members of this site.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberAddresses {
     /// The sorted addresses of the members that can be reached and have data.
@@ -90,7 +89,6 @@ fn parse(url: &str) -> Option<(&str, SocketAddr)> {
 
 impl Node {
     /// None for a standalone node.
-    #[doc(hidden)]
     pub fn member_addresses(&self) -> MemberAddresses {
         let Some(cluster) = self.cluster() else { return MemberAddresses::default() };
         let (view, coverage) =

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_client::Client;
-use kvs_client::full::{Instance, InstanceState, RollCallAnswer, UserInstances};
+use kvs_client::{Client, Instance, InstanceState, RollCallAnswer, UserInstances};
 use kvs_edge::is_within;
 use kvs_edge::mirror::Mirror;
 use kvs_edge::roll_call::Call;

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use kvs_client::full::ClusterStatus;
+use kvs_client::ClusterStatus;
 use kvs_core::NodeId;
 use kvs_core::engine::ReplicationStatus;
 use kvs_edge::invitation::Invitation;

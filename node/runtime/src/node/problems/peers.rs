@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use kvs_client::full::{ClusterStatus, PeerStatus, Phase};
+use kvs_client::{ClusterStatus, PeerStatus, Phase};
 use kvs_core::NodeId;
 use kvs_core::engine::ROUND_INTERVALS;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use kvs_client::full::{ClusterStatus, LinkStatus, SiteStatus};
+use kvs_client::{ClusterStatus, LinkStatus, SiteStatus};
 use kvs_core::engine::Twin;
 use kvs_core::wire::LinkState;
 use kvs_system::format::duration;

@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use kvs_client::DeploymentState;
-use kvs_client::full::{CheckResult, DeploymentKind, DeploymentWriter, InstanceNeed, LastStage};
+use kvs_client::{
+    CheckResult, DeploymentKind, DeploymentState, DeploymentWriter, InstanceNeed, LastStage,
+};
 use kvs_core::{Key, Kind, NodeId, Prefix, Timestamp, UnixMillis, Version, VersionId};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -16,7 +17,7 @@ use crate::store::StoreError;
 /// How many deployments of release 0.3 are followed back to the origin of their values.
 const MAX_CHAIN: usize = 100;
 
-/// It never changes. [`kvs_client::full::DeploymentIntent`] describes the fields that they share.
+/// It never changes. [`kvs_client::DeploymentIntent`] describes the fields that they share.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct StoredIntent {
     pub kind: DeploymentKind,
@@ -32,7 +33,6 @@ pub struct StoredIntent {
 }
 
 /// The whole record of an intent. Only a rollout that continues reads the needs, and lists of deployments skip them.
-#[doc(hidden)]
 #[derive(Debug, Serialize, Deserialize)]
 pub struct IntentRecord {
     #[serde(flatten)]
@@ -44,7 +44,6 @@ pub struct IntentRecord {
 }
 
 /// The fields of an intent that only describe its deployment to clients. Release 0.4 has recorded none of them.
-#[doc(hidden)]
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Provenance {
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -122,7 +121,6 @@ impl View<'_> {
     }
 
     /// What the check of a deployment expects of the instances of each user.
-    #[doc(hidden)]
     pub fn instance_needs(
         &self,
         prefix: &Key,
@@ -132,7 +130,6 @@ impl View<'_> {
         Ok(record.map_or_default(|record| record.instances))
     }
 
-    #[doc(hidden)]
     pub fn provenance(&self, prefix: &Key, id: &str) -> Result<Provenance, StoreError> {
         Ok(self.parsed(&DeploymentRecords::of(prefix).intent(id)?)?.unwrap_or_default())
     }

@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use kvs_client::full::DeploymentKind;
+use kvs_client::DeploymentKind;
 use kvs_core::bad_values::Mark;
 use kvs_core::{Key, Kind, Prefix, RecordId, UnixMillis, UserId, rules};
 use serde::{Deserialize, Serialize};
@@ -18,7 +18,7 @@ use crate::store::StoreError;
 const REVERSALS: &str = "reversals";
 const HOLDS: &str = "holds";
 
-/// [`kvs_client::full::Reversal`] describes the fields that they share.
+/// [`kvs_client::Reversal`] describes the fields that they share.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ReversalRecord {
     pub id: String,
@@ -38,7 +38,6 @@ pub struct StoredReversal {
     pub is_held: bool,
 }
 
-#[doc(hidden)]
 impl DeploymentRecords {
     pub fn reversal(&self, id: &str) -> Result<RecordId, StoreError> {
         self.part(REVERSALS, id)
@@ -50,7 +49,6 @@ impl DeploymentRecords {
 }
 
 /// None of these checks permissions.
-#[doc(hidden)]
 impl View<'_> {
     /// The holds and the latest other reversals of a prefix, newest first.
     pub fn reversals(&self, prefix: &Key) -> Result<Vec<StoredReversal>, StoreError> {

@@ -6,7 +6,7 @@ use kvs_core::{
     Body, Command, ContentType, Key, NodeId, Origin, RecordId, ScopeSet, Timestamp, TokenId,
     UnixMillis, UserId, Value, Version, VersionId,
 };
-use kvs_node::storage::writer::Write;
+use kvs_storage::writer::Write;
 use serde_json::json;
 use uuid::Uuid;
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::{Effects, Freshness, Moment, RELOAD_INTERVAL, Replica, is_expired};
 use crate::client::watch::copying::{Opening, Span, Start};
-use crate::{FullChange, TreeItem};
+use crate::{Change, TreeItem};
 
 /// For a node that lacks writes of the copy, and so cannot show whether their keys are hidden.
 pub(super) const RELOAD_WHILE_BEHIND: Duration = Duration::from_mins(1);
@@ -84,24 +84,24 @@ impl Replica {
     }
 
     /// Takes a listing that was read beside the stream, perhaps from another node.
-    pub(super) fn take_read(&mut self, mut changes: Vec<FullChange>, is_behind: bool) {
+    pub(super) fn take_read(&mut self, mut changes: Vec<Change>, is_behind: bool) {
         self.start_reload();
         if let Some(Load::Merging { listed, older }) = &mut self.load {
             // The node of the stream has its own events by the next read, but may never get those of an earlier node.
             listed.extend(self.streamed.keys().cloned());
             self.streamed.retain(|_, is_earlier| *is_earlier);
             // The stream announces each new key, so one that only a node which is behind has was deleted.
-            let was_deleted = |FullChange { change, order, .. }: &mut FullChange| {
-                order.is_none()
+            let was_deleted = |change: &mut Change| {
+                change.order.is_none()
                     && !self.items.contains_key(&change.key)
                     && !matches!(self.buffer.get(&change.key), Some(Some(_)))
                     && (is_behind && self.covered.has_key(&change.key)
                         || self.orders.timestamp(&change.key) >= Some(change.timestamp))
             };
-            older.extend(changes.extract_if(.., was_deleted).map(|full| full.change.key));
+            older.extend(changes.extract_if(.., was_deleted).map(|change| change.key));
         }
-        for full in changes {
-            self.change(full);
+        for change in changes {
+            self.change(change);
         }
     }
 

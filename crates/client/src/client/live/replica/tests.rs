@@ -79,12 +79,12 @@ fn file(items: Vec<TreeItem>, current_at: u64) -> Saved<TreeItem> {
     Saved { prefix: "shop".to_owned(), current_at, cursor: None, items }
 }
 
-fn change(op: ChangeOp, name: &str, version: u64) -> FullChange {
+fn change(op: ChangeOp, name: &str, version: u64) -> Change {
     let (key, uuid) = (format!("shop/{name}"), Uuid::from_u128(version.into()));
     let (timestamp, cursor) = (version, String::new());
-    let change = Change { op, key, uuid, timestamp, origin: Uuid::nil(), expires: None, cursor };
+    let order = Some(format!("{version:09}"));
     let value = Value::json(&version).ok().filter(|_| op == ChangeOp::Put);
-    FullChange { change, order: Some(format!("{version:09}")), value }
+    Change { op, key, uuid, timestamp, origin: Uuid::nil(), expires: None, cursor, order, value }
 }
 
 #[test]
@@ -300,9 +300,9 @@ fn only_new_metadata_leads_to_a_reload() {
 #[test]
 fn a_value_expires_without_the_node() {
     let mut stream = Stream::loaded(&[]);
-    let mut full = change(ChangeOp::Put, "a", 1);
-    full.change.expires = Some(stream.moment.node_now + 1);
-    drop(stream.apply(Input::Change(full)));
+    let mut change = change(ChangeOp::Put, "a", 1);
+    change.expires = Some(stream.moment.node_now + 1);
+    drop(stream.apply(Input::Change(change)));
     assert_eq!(stream.changed_at(WHOLE), ["a"]);
     assert!(stream.apply(Input::Tick).changed.is_empty());
     stream.moment.node_now += 1;

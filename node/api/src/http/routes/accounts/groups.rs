@@ -1,8 +1,7 @@
 //! `/api/groups` and their members.
 
 use http::StatusCode;
-use kvs_client::full::GroupReference;
-use kvs_client::{Group as GroupView, GroupMember, GroupPatch, NewAccount, Page};
+use kvs_client::{Group as GroupView, GroupMember, GroupPatch, GroupReference, NewAccount, Page};
 use kvs_core::account::Group;
 use kvs_core::{GroupId, Key, UserId};
 use kvs_runtime::node::accounts::{MembershipChange, find_group};

@@ -1,7 +1,6 @@
 //! `/api/sign-in`: how people sign in to the web console and the command line at an issuer of OpenID Connect.
 
-use kvs_client::full::SignInRequest;
-use kvs_client::{SignInCode, SignIns, SignedIn};
+use kvs_client::{SignInCode, SignInRequest, SignIns, SignedIn};
 use kvs_runtime::auth::identities::ExternalAuthError;
 use kvs_runtime::node::accounts::AccountAdmin;
 

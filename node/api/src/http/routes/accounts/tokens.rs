@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use http::StatusCode;
-use kvs_client::full::{CreatedToken, KeyRotation, RevokedTokens, Token as TokenView};
-use kvs_client::{NewToken as NewTokenBody, Page, RotateKeys, TokenKey};
+use kvs_client::{
+    CreatedToken, KeyRotation, NewToken as NewTokenBody, Page, RevokedTokens, RotateKeys,
+    Token as TokenView, TokenKey,
+};
 use kvs_core::account::{Directory, Token};
 use kvs_core::token::is_lasting;
 use kvs_core::{TokenId, UnixMillis, UserId};

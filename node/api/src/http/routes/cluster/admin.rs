@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use kvs_client::full::{ClusterStatus, Health};
-use kvs_client::{Drained, ForgetRequest, Merged, ModeRequest, NodeMode};
+use kvs_client::{ClusterStatus, Drained, ForgetRequest, Health, Merged, ModeRequest, NodeMode};
 use kvs_core::NodeId;
 
 use crate::http::handler::json_body;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kvs_client::full::{ClusterStatus, ForgetSiteRequest, SiteDeparture};
+use kvs_client::{ClusterStatus, ForgetSiteRequest, SiteDeparture};
 use kvs_runtime::cluster::refusal_of_site;
 
 use crate::http::handler::json_body;

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use kvs_client::full::{self as api, ConflictVersion};
-use kvs_client::{JSON_CONTENT_TYPE, Page as PageView, RevisionOp};
+use kvs_client::{self as api, ConflictVersion, JSON_CONTENT_TYPE, Page as PageView, RevisionOp};
 use kvs_core::account::{AccountPath, Directory};
 use kvs_core::conflict::{Conflict, FieldValues, Winner};
 use kvs_core::fields::Field;

@@ -5,8 +5,7 @@
 pub(crate) mod parse;
 mod results;
 
-use kvs_client::BatchResponse;
-use kvs_client::full::BatchRequest;
+use kvs_client::{BatchRequest, BatchResponse};
 use kvs_core::Key;
 use kvs_storage::writer::Receipt;
 

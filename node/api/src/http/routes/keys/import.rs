@@ -1,7 +1,6 @@
 //! `/api/import`: what a file would write, for the import of the web console.
 
-use kvs_client::JSON_CONTENT_TYPE;
-use kvs_client::full::ParsedFile;
+use kvs_client::{JSON_CONTENT_TYPE, ParsedFile};
 use kvs_formats::import::{Decimal, Format, Keys, Options, Rename};
 
 use crate::http::handler::response::{serialize, with_type};

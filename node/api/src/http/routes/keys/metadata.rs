@@ -3,9 +3,7 @@
 use std::fmt::Display;
 
 use http::header::ETAG;
-use kvs_client::{
-    Field, FullMetadata, FullMetadataPatch, Metadata, MetadataPatch, ModeSetting, ModeView,
-};
+use kvs_client::{Field, Metadata, MetadataPatch, ModeSetting, ModeView};
 use kvs_core::fields::Field as MetaField;
 use kvs_core::{GroupId, Key, Meta, Mode, RequiredAcks, UserId};
 
@@ -38,7 +36,7 @@ pub(crate) async fn patch(call: Call, key: Key) -> HandlerResult {
 pub(crate) fn describe_patch(operation: Description) -> Description {
     let what = "Fields to set; `null` clears a field, except `mode`.";
     let bodies = ["application/json", "application/merge-patch+json"];
-    let bodies = bodies.map(|content_type| (content_type, reference::<FullMetadataPatch>()));
+    let bodies = bodies.map(|content_type| (content_type, reference::<MetadataPatch>()));
     with_response(acks::describe_without_default(kv::conditional(operation)).takes(&bodies, what))
         .summary("Sets or clears metadata fields of a key or prefix")
         .details("If the key has no metadata of its own yet, omitted fields keep the values that it had from the prefix \
@@ -54,7 +52,7 @@ pub(crate) async fn replace(call: Call, key: Key) -> HandlerResult {
 
 pub(crate) fn describe_replace(operation: Description) -> Description {
     let what = "All fields to set. Without any, the key has no metadata of its own.";
-    let bodies = [(JSON, reference::<FullMetadataPatch>())];
+    let bodies = [(JSON, reference::<MetadataPatch>())];
     with_response(acks::describe_without_default(kv::conditional(operation)).takes(&bodies, what))
         .summary("Replaces the metadata of a key or prefix; omitted fields are cleared")
         .refuses(&[409, 412, 422])
@@ -64,13 +62,12 @@ fn with_response(operation: Description) -> Description {
     let governs = "The metadata that applies to the key: its own, else that of the nearest \
                    prefix above with metadata, else the defaults.";
     let tag = "The version of the key's own metadata, for `If-Match`; absent if it has none.";
-    let response = response_with(governs, &[(JSON, reference::<FullMetadata>())]);
+    let response = response_with(governs, &[(JSON, reference::<Metadata>())]);
     operation.answers_with(200, with_header(response, "ETag", tag))
 }
 
-fn parse(body: FullMetadataPatch, replaces: bool) -> Result<MetadataChange, Error> {
-    let FullMetadataPatch { patch, acks, sites, .. } = body;
-    let MetadataPatch { owner, group, mode, ttl } = patch;
+fn parse(body: MetadataPatch, replaces: bool) -> Result<MetadataChange, Error> {
+    let MetadataPatch { owner, group, mode, ttl, acks, sites } = body;
     let mut given = Vec::new();
     let owner = take(&mut given, MetaField::Owner, owner).map(UserId::new);
     let group = take(&mut given, MetaField::Group, group).map(GroupId::new);
@@ -113,14 +110,14 @@ fn response(call: &Call, metadata: &KeyMetadata) -> HandlerResult {
     Ok(response)
 }
 
-fn view(call: &Call, metadata: &KeyMetadata) -> FullMetadata {
+fn view(call: &Call, metadata: &KeyMetadata) -> Metadata {
     let KeyMetadata { value, governing, .. } = metadata;
     let value = value.as_ref().ok();
     let meta = governing.as_ref().map_or_default(|(_, meta)| meta.clone());
     let first_writer = value.and_then(|version| version.owner);
     let mode = meta.mode.unwrap_or(Mode::DEFAULT);
     let ttl = meta.ttl.or(call.database().settings().default_ttl.map(Into::into));
-    let mut full = FullMetadata::from(Metadata {
+    Metadata {
         owner: meta.owner.or(first_writer).map(UserId::uuid),
         group: meta.group.map(GroupId::uuid),
         mode: ModeView { text: mode.to_string(), bits: mode.bits() },
@@ -130,8 +127,7 @@ fn view(call: &Call, metadata: &KeyMetadata) -> FullMetadata {
         expires: value.and_then(|version| version.expires_at).map(|at| at.0),
         uuid: value.map(|version| version.uuid.uuid()),
         governed_by: governing.as_ref().map(|(key, _)| key.as_str().to_owned()),
-    });
-    full.acks = meta.acks.map(|acks| acks.to_string());
-    full.sites = meta.sites.map(|sites| sites.to_string());
-    full
+        acks: meta.acks.map(|acks| acks.to_string()),
+        sites: meta.sites.map(|sites| sites.to_string()),
+    }
 }

@@ -1,7 +1,6 @@
 //! `/kv/{prefix}/_usage` and `_quota`: the space that a prefix takes, and may take.
 
-use kvs_client::Page;
-use kvs_client::full::{PrefixUsage, Quota, QuotaRequest, UsageReport};
+use kvs_client::{Page, PrefixUsage, Quota, QuotaRequest, UsageReport};
 use kvs_core::quota::{QuotaRule, Usage, unsigned};
 use kvs_core::rules::RuleKind;
 use kvs_core::{Prefix, Right};

@@ -2,8 +2,9 @@
 
 use std::net::Ipv6Addr;
 
-use kvs_client::full::{AcknowledgeRequest, AcknowledgedRewrite};
-use kvs_client::{AuditEntry, AuditHead, AuditPage, AuditPeer, Page};
+use kvs_client::{
+    AcknowledgeRequest, AcknowledgedRewrite, AuditEntry, AuditHead, AuditPage, AuditPeer, Page,
+};
 use kvs_core::audit::{Entry, Event, Hash, KeyHash, KeyHasher, Outcome, SignedTreeHead, Subject};
 use kvs_core::{Key, NodeId, RecordId, UnixMillis, UserId};
 use kvs_runtime::audit::acknowledgement::{self, Rewrite};

@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use http::HeaderValue;
-use kvs_client::BUILD_PROFILE_HEADER;
-use kvs_client::full::Health;
+use kvs_client::{BUILD_PROFILE_HEADER, Health};
 use kvs_core::Right;
 use kvs_runtime::cluster::{self, Cluster};
 use kvs_runtime::database::admin::Departure;

@@ -7,7 +7,7 @@ use std::fmt;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use kvs_client::full::DeploymentRequest;
+use kvs_client::DeploymentRequest;
 use kvs_config::Settings;
 use kvs_core::decide::Expiry;
 use kvs_core::value::{ContentType, Value};

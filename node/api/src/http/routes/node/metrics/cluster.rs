@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use kvs_client::full::{ClusterStatus, PeerStatus, Phase, SiteStatus, StreamState};
+use kvs_client::{ClusterStatus, PeerStatus, Phase, SiteStatus, StreamState};
 use kvs_network::failure_detector;
 use kvs_network::peer::{PeerMetrics, PeerRoute, RefusalReason};
 use kvs_runtime::cluster::replication;

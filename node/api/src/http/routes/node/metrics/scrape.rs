@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use kvs_client::full::ClusterStatus;
+use kvs_client::ClusterStatus;
 use kvs_core::{NodeId, Superseded};
 use kvs_edge::status::EdgeStatus;
 use kvs_runtime::audit::PeerLogMetrics;
