@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::{
     TlsConnector,
     client::TlsStream,
-    rustls::{ClientConfig, RootCertStore, crypto::ring, version::TLS13},
+    rustls::{ClientConfig, RootCertStore, crypto::aws_lc_rs, version::TLS13},
 };
 
 static IDENTITY: LazyLock<Identity> =
@@ -31,8 +31,7 @@ impl Identity {
             generate_simple_self_signed(["127.0.0.1".to_owned()])?;
         let mut roots = RootCertStore::empty();
         roots.add(cert.der().clone())?;
-        #[expect(deprecated, reason = "handshakes are not measured, and ring builds faster")]
-        let client = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let client = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
             .with_protocol_versions(&[&TLS13])?
             .with_root_certificates(roots)
             .with_no_client_auth();

@@ -4,7 +4,7 @@ use std::{fmt::Write, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use kvs_load::number::float_len;
-use ring::digest::{SHA256, digest};
+use aws_lc_rs::digest::{SHA256, digest};
 use serde::Deserialize;
 use tokio::{
     task::JoinSet,
