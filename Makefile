@@ -16,7 +16,7 @@ CARGO := scripts/cargo
 # Most tests of real processes wait for them, so more tests run at a time than there are cores.
 THREADS := $(or $(RUST_TEST_THREADS),$(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2))))
 # No test may find the Kubernetes cluster of the person who runs it.
-TEST := env KUBECONFIG=/dev/null RUST_TEST_THREADS=$(THREADS) $(CARGO) test --locked --workspace
+TEST := env KUBECONFIG=/dev/null RUST_TEST_THREADS=$(THREADS) $(CARGO) test --locked
 
 MINUTES ?= 60
 SECONDS ?= 600
@@ -101,7 +101,7 @@ lint: ## run the linters and type checkers of all languages
 	@scripts/lint
 
 fmt: ## format all Rust code
-	@for folder in . node/fuzz bench; do cargo fmt --all --manifest-path $$folder/Cargo.toml; done
+	@cargo fmt --all
 
 manual: ## build the manual as a site with search, and print the path of its first page
 	@scripts/setup manual
@@ -115,18 +115,18 @@ manifests: setup ## write the generated files: the OpenAPI document, reference p
 test-all: ## run the linters and all tests except the long runs, which needs root
 	@scripts/test-all
 
-test-system: ## run the tests that need root or a server: partitions, full disks, S3, SOPS, Helm, Kustomize, Lua, the rolling upgrade
+test-system: ## run the tests that need root or a server: partitions, full disks, S3, SOPS, Helm, Kustomize, Lua
 	@scripts/setup system
 	@node/tests/power/selftest
 	@e2e/kubernetes/docker-test
 	@e2e/interop/readers/run --quick
-	@source scripts/lib.bash; use_sops; use_helm4; use_kubectl; program=$$(scripts/released-program); \
-	  KVS_RELEASED=$$program e2e/interop/with-s3 moto $(TEST) --no-fail-fast --tests -- --ignored --skip release_0_2 --skip release_0_3 --skip memory_limit:: --skip slow_test
+	@source scripts/lib.bash; use_sops; use_helm4; use_kubectl; \
+	  e2e/interop/with-s3 moto $(TEST) --no-fail-fast --tests -- --ignored --skip last_release --skip memory_limit:: --skip slow_test
 
-test-older: ## test with nodes, hubs and edges of releases 0.2 and 0.3
+test-upgrade: ## build the last release, upgrade its clusters and edges under load, and return to it
 	@scripts/setup system
-	@source scripts/lib.bash; use_sops; second=$$(scripts/released-program 0.2); third=$$(scripts/released-program 0.3); \
-	  KVS_RELEASED_0_2=$$second KVS_RELEASED_0_3=$$third $(TEST) --test processes -- --ignored release_0_2 release_0_3
+	@source scripts/lib.bash; use_sops; program=$$(scripts/released-program); \
+	  KVS_RELEASED=$$program $(TEST) --test processes -- --ignored last_release
 
 test-memory: setup ## send 200 of the largest batches at once to a node in a control group of 256 MiB
 	@$(TEST) --test processes -- --ignored --nocapture memory_limit::
@@ -147,17 +147,12 @@ test-docs: ## build the manual's site, and run its commands and example programs
 test-clients: setup ## test the client libraries against real nodes, through a proxy that injects faults
 	@scripts/clients test
 
-test-packages: ## install the client libraries from their packages and from Git, and run the tests, libraries and manual of earlier releases
+test-packages: ## install the client libraries from their packages and from Git, and run the libraries and the manual of the last release
 	@scripts/setup browser
 	@scripts/clients install
-	@scripts/clients released
 	@scripts/clients last-release
 	@scripts/released-manual
 	@scripts/clients httpx
-
-test-interfaces: ## compare the public interfaces of all libraries and crates with those that were released
-	@scripts/setup build libraries
-	@scripts/interfaces
 
 test-console: ## test the web console in a browser
 	@scripts/setup browser

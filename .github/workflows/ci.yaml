@@ -6,23 +6,24 @@ on:
 permissions: { contents: read }
 concurrency: { group: "ci-${{ github.ref }}", cancel-in-progress: true }
 jobs:
+  targets:
+    runs-on: ubuntu-24.04
+    outputs: { list: "${{ steps.read.outputs.list }}" }
+    steps:
+      - uses: actions/checkout@v5
+      - id: read
+        run: |
+          jq -Rnr '"list=\([inputs | select(test("^[a-z]")) | [splits(" +")] | {target: .[0], root: (.[1] == "root")}])"' \
+            scripts/targets.txt >>"$GITHUB_OUTPUT"
   make:
+    needs: targets
     name: make ${{ matrix.target }}
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     strategy:
       fail-fast: false
       matrix:
-        target: [test, test-cluster, lint, test-docs, test-interfaces, test-linking, test-fuzz, charts, deny, e2e-gate]
-        include:
-          - { target: test-system, root: true }
-          - { target: test-older, root: true }
-          - { target: test-bench, root: true }
-          - { target: test-clients, root: true }
-          - { target: test-console, root: true }
-          - { target: test-packages, root: true }
-          - { target: test-interop, root: true }
-          - { target: test-release, root: true }
+        include: ${{ fromJSON(needs.targets.outputs.list) }}
     steps:
       - uses: actions/checkout@v5
         # Tests of upgrades build the last release from its commit.
