@@ -19,6 +19,11 @@ runs:
       uses: helm/kind-action@v1
       # Earlier versions cannot load images into a node of Kubernetes 1.36.
       with: { install_only: true, version: v0.32.0 }
+    # Without root, the tests keep Chromium's sandbox, which needs user namespaces. Ubuntu allows those only to programs with an
+    # AppArmor profile, and the runner's Chromium has none.
+    - if: inputs.target != 'test' && inputs.root != 'true'
+      shell: bash
+      run: sudo sysctl --write kernel.apparmor_restrict_unprivileged_userns=0
     - shell: bash
       env:
         TARGET: ${{ inputs.target }}
