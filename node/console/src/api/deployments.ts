@@ -2,7 +2,7 @@
 import { type Api, ApiError, keyRoute } from "./client";
 import type { Deployment, Page } from "./types";
 
-/** A page of the deployments at, below and above a prefix. It is empty if the node or the cluster is too old to have any. */
+/** A page of the deployments at, below and above a prefix. It is empty while the data format of the cluster has none. */
 export async function deploymentsPage(
   api: Api,
   prefix: string,
@@ -12,8 +12,7 @@ export async function deploymentsPage(
   try {
     return await api.json(keyRoute(prefix, "_deployments"), { query: { ...query, limit: 1_000 }, signal });
   } catch (error) {
-    const isTooOld = error instanceof ApiError && ["no-route", "key-malformed", "upgrade-needed"].includes(error.type);
-    if (!isTooOld) throw error;
+    if (!(error instanceof ApiError && error.type === "upgrade-needed")) throw error;
     return { items: [], next: null };
   }
 }
@@ -30,15 +29,12 @@ export async function currentDeployments(api: Api, prefix: string, signal: Abort
   return all;
 }
 
-/** Nodes of release 0.3 record no intent. */
-const isApply = ({ intent, undoes, restores }: Deployment) => (intent ? intent.kind === "apply" : !undoes && !restores);
-
 /** The newest deployment that has written files to the prefix, even if it was undone. */
 export async function lastApply(api: Api, prefix: string, signal: AbortSignal): Promise<Deployment | undefined> {
   let after: string | null = null;
   do {
     const page: Page<Deployment> = await deploymentsPage(api, prefix, { after }, signal);
-    const found = page.items.find((deployment) => deployment.prefix === prefix && isApply(deployment));
+    const found = page.items.find((deployment) => deployment.prefix === prefix && deployment.intent?.kind === "apply");
     if (found !== undefined) return found;
     after = page.next;
   } while (after !== null);

@@ -7,7 +7,7 @@ import { DocsReference, Prose } from "./text";
 export function Summary({ snapshot }: { snapshot: Snapshot }) {
   const { problems } = snapshot.health;
   const [worst, ...others] = problems ?? [];
-  // During an upgrade, a load balancer may pass the request to a node that has no such list.
+  // A node lists them only for a caller with `admin:cluster:read`.
   const [state, text] = problems ? ["well", allWell(snapshot)] : ["note", "This node does not list its problems."];
   return (
     <section class={`card summary ${worst?.severity ?? state}`} aria-label="Summary">

@@ -56,7 +56,7 @@ function LackingNodes({ nodes }: { nodes: RollCall["nodes"] }) {
       <ul>
         {nodes.slice(0, NAMED).map(({ name, reachable }) => (
           <li key={name}>
-            <Name>{name}</Name> {reachable ? "lags behind, or is older than 0.5." : "cannot be reached."}
+            <Name>{name}</Name> {reachable ? "lags behind." : "cannot be reached."}
           </li>
         ))}
       </ul>

@@ -38,12 +38,7 @@ export async function holdRollCall(api: Api, prefix: string, end: AbortControlle
 }
 
 function explained(error: unknown): unknown {
-  if (!(error instanceof ApiError)) return error;
-  // An older node does not know the route, or takes it for a key.
-  if (["method-not-allowed", "no-route", "key-malformed"].includes(error.type)) {
-    return ApiError.own("The node is too old", "Asking instances requires release 0.5 or newer.");
-  }
-  if (error.status !== 401) return error;
+  if (!(error instanceof ApiError) || error.status !== 401) return error;
   return ApiError.own("Asking instances requires a user", "The list names users and machines. Sign in, and ask again.");
 }
 

@@ -11,9 +11,8 @@ const STATES: Record<Deployment["state"], Badge> = {
   undone: ["", "undone"],
 };
 
-/** Whether its values have a check that they have not passed. Nodes of release 0.3 report only the state. */
-export const isUnchecked = ({ state, intent }: Deployment) =>
-  ["checking", "pending", "failed"].includes(intent?.check ?? state);
+/** Whether its values have a check that they have not passed.  */
+export const isUnchecked = ({ intent }: Deployment) => intent?.check === "pending" || intent?.check === "failed";
 
 function badgeOf({ state, intent, current }: Deployment): Badge {
   if (state !== "applied") return STATES[state];

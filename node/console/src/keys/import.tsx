@@ -16,12 +16,10 @@ import { hasWholeKeys, ORIGINAL_KEYS, type Placement, placementOf } from "./plac
 interface Parsed {
   items: { op: "put"; key: string; content_type: string; data_base64: string; ttl?: string }[];
   format: string;
-  /** Entries that cannot be written, with the reason. */
-  invalid: string[];
-  /** The same, with what would help apart from the reason. Nodes before 0.5 omit this and `notices`. */
-  problems?: ImportProblem[];
+  /** Entries that cannot be written, with the reason and what would help. */
+  problems: ImportProblem[];
   /** Places that other programs would read differently. */
-  notices?: string[];
+  notices: string[];
   /** Numbers of entries without a meaning here, by kind. */
   left_out: Record<string, number>;
 }
@@ -108,7 +106,7 @@ export function Import({ folder, onClose, onDone }: { folder: string; onClose: (
   );
   const found = parsed.data ?? null;
   // The reasons can be out of view, unlike the button.
-  const skips = found?.items.length && found.invalid.length ? ", skip invalid entries" : "";
+  const skips = found?.items.length && found.problems.length ? ", skip invalid entries" : "";
   const write = useAction(async () => {
     if (found === null) return;
     let existing = 0;
@@ -254,8 +252,7 @@ export function Import({ folder, onClose, onDone }: { folder: string; onClose: (
 }
 
 function Preview({ parsed, rename }: { parsed: Parsed; rename: (rule: string) => void }) {
-  const { items, invalid, notices = [], left_out, format } = parsed;
-  const problems = parsed.problems ?? invalid.map((reason): ImportProblem => ({ reason }));
+  const { items, problems, notices, left_out, format } = parsed;
   const advised = new Set(problems.flatMap((problem) => problem.rename ?? []));
   return (
     <div class="preview" role="status">

@@ -69,8 +69,8 @@ export function KeyView({ path, tab, onChange }: Props) {
     { id: "usage", title: "Usage", isShown: true },
     { id: "access", title: "Access", isShown: path !== "" },
   ].filter((tab) => tab.isShown);
-  // Links to the tabs of earlier releases lead to the timeline.
-  const wanted = tab === "history" || tab === "changes" ? "timeline" : tab;
+  // `history` is the timeline of the key alone.
+  const wanted = tab === "history" ? "timeline" : tab;
   const current = (tabs.find(({ id }) => id === wanted) ?? tabs[0])?.id;
   return (
     <>

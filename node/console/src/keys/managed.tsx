@@ -17,7 +17,7 @@ const SHOWN = 3;
 
 export function ManagedWarning({ keys, recursive = false }: Props) {
   const api = useApi();
-  // One list serves every key that the user types. Without it, as on older nodes, the change is still allowed.
+  // One list serves every key that the user types. Without it, the change is still allowed.
   const { data = [] } = useResource("current deployments", (signal) => currentDeployments(api, "", signal));
   const touched = data.filter(({ prefix }) =>
     keys.some((key) => isWithin(key, prefix) || (recursive && isWithin(prefix, key))),

@@ -2,7 +2,7 @@
 
 import { keyRoute } from "../api/client";
 import { configMapOf, lastApply } from "../api/deployments";
-import type { Delivery, Deployment } from "../api/types";
+import type { Deployment } from "../api/types";
 import { curl, kvs, STRICT } from "../commands";
 import { useApi, usePage } from "../ui/context";
 import { Dialog } from "../ui/dialog";
@@ -16,25 +16,19 @@ interface ChoiceProps {
   disabled: boolean;
 }
 
-/** Offers a hold if the node accepts one, and says what becomes of the restored values. */
+/** Offers a hold, and says what becomes of the restored values. */
 export function HoldChoice({ prefix, hold, onChange, disabled }: ChoiceProps) {
-  const api = useApi();
-  const { data } = useResource(prefix, (signal) => api.json<Delivery>(keyRoute(prefix, "_delivery"), { signal }));
-  const ignoring = data?.nodes_without_holds ?? [];
   return (
     <>
-      {data?.accepts?.holds && (
-        <p>
-          <label class="choice">
-            <input type="checkbox" checked={hold} disabled={disabled} onChange={() => onChange(!hold)} /> Hold: refuse
-            deployments that bring the bad values back
-          </label>
-        </p>
-      )}
+      <p>
+        <label class="choice">
+          <input type="checkbox" checked={hold} disabled={disabled} onChange={() => onChange(!hold)} /> Hold: refuse
+          deployments that bring the bad values back
+        </label>
+      </p>
       <p class="advice" role="status">
         Your files stay as they are.{" "}
         {hold ? "The hold ends with the first apply that has none of the bad values." : <Overwriter prefix={prefix} />}
-        {hold && ignoring.length > 0 && <Name>{` Nodes before release 0.5 ignore it: ${ignoring.join(", ")}.`}</Name>}
       </p>
     </>
   );

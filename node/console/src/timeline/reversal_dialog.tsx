@@ -95,7 +95,6 @@ function useReversal({ reversal, deployment, onClose, onChange }: Props, hold: b
   const { prefix } = deployment;
   const { data, error, loading, reload } = useResource(`${idOf(deployment)} ${hold}`, async (signal) => {
     const request = await reversalRequest(api, reversal, deployment, signal);
-    // Nodes before 0.5 refuse the field even if it is false.
     return preview(api, prefix, hold ? { ...request, hold } : request, signal);
   });
   const plan = loading || error !== undefined ? undefined : data;

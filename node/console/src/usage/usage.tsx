@@ -19,10 +19,6 @@ const widthOf = (part: number, whole: number) => ({ width: `${Math.min(100, (100
 /** Makes an error final, since each automatic retry would scan the prefix again. */
 function throwFinal(error: unknown): never {
   if (!(error instanceof ApiError)) throw error;
-  // A node without the route takes its name for a segment of the key.
-  if (error.type === "key-malformed" && error.message.includes('"_usage"')) {
-    throw ApiError.own("This node does not report usage", "Upgrade it to see usage and quotas.");
-  }
   throw ApiError.own(error.title, error.message);
 }
 

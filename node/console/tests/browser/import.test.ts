@@ -71,18 +71,12 @@ test("a document goes into the open folder, also after a file with whole keys", 
   await close(page);
 });
 
-test("the preview has the notices of the node, and the reasons of an older node as they are", async () => {
+test("the preview has the notices of the node", async () => {
   const page = await open(node, "#/keys/notices");
   const upload = (name: string, text: string) =>
     page.locator("input[type=file]").setInputFiles({ name, mimeType: "", buffer: Buffer.from(text) });
   await page.getByRole("button", { name: "Import…" }).click();
   await upload("app.yaml", "port: 1\ndebug: yes\n");
   await page.getByText("line 2: yes, no, on and off are text here").waitFor();
-  await page.route(/api\/import/, async (route) => {
-    const invalid = ["_HOST: the name is reserved; use --rename _HOST=HOST"];
-    await route.fulfill({ json: { format: "env", items: [], invalid, left_out: {} } });
-  });
-  await upload("app.env", "_HOST=db1\n");
-  await page.getByText("use --rename _HOST=HOST").waitFor();
   await close(page);
 });

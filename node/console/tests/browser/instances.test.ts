@@ -90,14 +90,10 @@ test("a click lists the instances of the current deployment, and nothing else as
   await settled(page);
   expect(methods).toHaveLength(sent);
 
-  for (const [status, type, message] of [
-    [405, "method-not-allowed", "The node is too old"],
-    [401, "credentials-missing", "Asking instances requires a user"],
-  ] as const) {
-    await page.route("**/_roll-calls", (route) => route.fulfill({ status, json: { type: `urn:kvs:problem:${type}` } }));
-    await ask();
-    await page.getByText(message).waitFor();
-  }
+  const json = { type: "urn:kvs:problem:credentials-missing" };
+  await page.route("**/_roll-calls", (route) => route.fulfill({ status: 401, json }));
+  await ask();
+  await page.getByText("Asking instances requires a user").waitFor();
   await close(page);
 
   // `run` blocks this process, whose instances could therefore not answer. Another prefix has none to wait for.

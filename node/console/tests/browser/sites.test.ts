@@ -51,7 +51,7 @@ test("a site that was removed is not advised to remove the site that refuses it"
 
   removed.reload({ links: [] });
   await summary.getByText("kvs cluster remove --site ams").waitFor();
-  await vi.waitFor(() => kept.kvs("site", "forget", "lon", "--yes"), { timeout: 60_000, interval: 1_000 });
+  await vi.waitFor(() => kept.kvs("cluster", "remove", "--site", "lon", "--yes"), { timeout: 60_000, interval: 1_000 });
   removed.reload({});
   await summary.getByText("kvs cluster rejoin").first().waitFor();
   expect(await summary.innerText()).toContain("The site ams is not connected");

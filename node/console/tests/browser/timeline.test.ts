@@ -95,7 +95,7 @@ test("changes are listed newest first, with their authors and differences", asyn
 
 test("a mistake is rolled back after a preview, and the rollback is undone", async () => {
   makeMistake("shop");
-  const page = await open(node, "#/keys/shop?tab=changes", { timezoneId: "Asia/Kolkata" });
+  const page = await open(node, "#/keys/shop?tab=timeline", { timezoneId: "Asia/Kolkata" });
   await page.locator(".entry", { hasText: "by ann" }).getByRole("button", { name: "Roll back" }).click();
   await expect
     .poll(() => report(page))
@@ -216,7 +216,7 @@ test("the tree shows restored keys in folders far below", async () => {
   makeMistake("deep/er");
   const page = await open(node, "#/keys/deep/er/changed");
   await page.getByRole("treeitem", { name: "<b>new" }).waitFor();
-  await visit(page, "#/keys/deep?tab=changes");
+  await visit(page, "#/keys/deep?tab=timeline");
   await page.locator(".entry", { hasText: "by ann" }).getByRole("button", { name: "Roll back" }).click();
   await click(page, "Roll back 3 keys");
   await click(page, "Close");
@@ -246,7 +246,7 @@ test("an import is one entry with its values, which is rolled back as a whole", 
 test("links to the former tabs show what they did, and a lone key follows its changes", async () => {
   node.kvs("put", "both", "1");
   node.kvs("put", "both/below", "2");
-  const page = await open(node, "#/keys/both?tab=changes");
+  const page = await open(node, "#/keys/both?tab=timeline");
   const keys = () => page.locator(".entry .what a").allTextContents();
   await expect.poll(keys).toEqual(["both/below", "both"]);
   await visit(page, "#/keys/both?tab=history");

@@ -94,18 +94,6 @@ test("the node scans only on request, even after a failure", async () => {
   await close(page);
 });
 
-test("the view explains that an older node lacks the routes", async () => {
-  const page = await open(node, "#/keys");
-  await page.route(/\/_(usage|quota)$/, (route) => {
-    const name = route.request().url().split("/").pop();
-    const detail = `segment 1 of the key is "${name}"; names that begin with '_' are the system's`;
-    return route.fulfill({ status: 400, json: { type: "urn:kvs:problem:key-malformed", detail } });
-  });
-  await page.getByRole("link", { name: "Usage" }).click();
-  await page.getByRole("alert").getByText("This node does not report usage").waitFor();
-  await close(page);
-});
-
 test("the editor shows why a quota refuses a value, and reports no conflict", async () => {
   const page = await open(node, "#/keys/small/a");
   await page.getByRole("button", { name: "Edit" }).click();
