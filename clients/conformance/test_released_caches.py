@@ -1,6 +1,6 @@
 """The files in released_caches were written by the libraries and nodes of earlier releases. Never change them.
 
-To add a release, store VALUES below `shop`, and keep the file of `live("shop", cache=FILE)` from each of its drivers.
+To add a release, run `scripts/clients record-caches` on its commit.
 """
 
 import shutil
