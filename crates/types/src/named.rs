@@ -22,6 +22,11 @@ macro_rules! named {
             /// The known variants, in their order.
             pub const ALL: [Self; [$($name),*].len()] = [$(Self::$variant),*];
 
+            /// The name, which is the same in all releases.
+            pub const fn name(self) -> &'static str {
+                match self { $(Self::$variant => $name,)* $(Self::$other => $other_name,)? }
+            }
+
             /// The known variant with this name.
             pub fn named(name: &str) -> Option<Self> {
                 Self::ALL.into_iter().find(|variant| variant.name() == name)
