@@ -66,6 +66,7 @@ pub use self::{
     deployment_intent::{
         CheckResult, DeploymentIntent, DeploymentKind, DeploymentWriter, LastStage,
     },
+    error_code::ErrorCode,
     instances::{
         ANY_EDGE, CONFIG_MAPS_USER, Instance, InstanceNeed, InstanceState, RefusalReason, RollCall,
         RollCallAnswer, RollCallNode, RollCallRequest, UserInstances,
