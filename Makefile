@@ -131,8 +131,10 @@ test-upgrade: ## build the last release, upgrade its clusters and edges under lo
 test-memory: setup ## send 200 of the largest batches at once to a node in a control group of 256 MiB
 	@$(TEST) --test processes -- --ignored --nocapture memory_limit::
 
-test-slow: setup ## run the tests that wait for a long timeout
+test-slow: setup ## run the tests that wait for a long timeout, and the simulations with more seeds
 	@$(TEST) --test processes -- --ignored slow_test
+	@KVS_ROUNDS=6 $(TEST) --test simulation --test operator_simulation
+	@KVS_ROUNDS=100 $(TEST) --test edge_simulation
 
 test-linking: setup ## link the node statically with GNU ld, and with only one allocator
 	@e2e/interop/gnu-ld

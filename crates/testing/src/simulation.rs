@@ -7,8 +7,8 @@ use crate::seed::{self, Seed};
 
 /// The share of the longest trials, which run one seed per round. Others run in proportion, and at least one.
 const FULL_SHARE: u64 = 60;
-/// The number of rounds without `KVS_ROUNDS`. Long runs belong to `scripts/rounds`.
-const ROUNDS: u64 = 6;
+/// The number of rounds without `KVS_ROUNDS`. `make test-slow` runs more, and long runs belong to `scripts/rounds`.
+const ROUNDS: u64 = 2;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Simulation {

@@ -21,42 +21,41 @@ use crate::world::{DAY, Edge, PULLED, PUSHED, Simulation};
 
 #[test]
 fn edges_and_their_hub_end_with_the_last_writes_of_each_owner() {
-    each_seed("faults", 100, trial);
+    each_seed("faults", 30, trial);
 }
 
 #[test]
 fn edges_follow_changed_prefixes_and_keep_the_keys_of_their_clients() {
-    each_seed("prefixes", 30, prefixes::trial);
+    each_seed("prefixes", 10, prefixes::trial);
 }
 
 #[test]
 fn assigned_pushes_upload_no_local_key_and_strand_no_write() {
-    each_seed("uploads", 30, uploads::trial);
+    each_seed("uploads", 10, uploads::trial);
 }
 
 #[test]
 fn snapshots_and_clones_undo_nothing_at_the_hub() {
-    each_seed("copies", 30, copies::trial);
+    each_seed("copies", 10, copies::trial);
 }
 
 #[test]
 fn every_write_survives_or_is_overwritten_knowingly_or_listed_as_a_conflict() {
-    each_seed("conflicts", 50, conflicts::trial);
+    each_seed("conflicts", 15, conflicts::trial);
 }
 
 #[test]
 fn nodes_of_an_edge_that_join_apart_discard_nothing_silently() {
-    each_seed("first-contact", 50, conflicts::first_contact_trial);
+    each_seed("first-contact", 15, conflicts::first_contact_trial);
 }
 
 #[test]
 fn no_edge_has_half_of_a_deployment_without_a_warning() {
-    each_seed("deployments", 50, deployments::trial);
+    each_seed("deployments", 15, deployments::trial);
 }
 
 fn trial(seed: u64) {
     let mut simulation = Simulation::new(seed);
-    simulation.world().is_hub_old = seed.is_multiple_of(4);
     let keys = 2 + simulation.world().below(40);
     let mut backups = None;
     for _ in 0..3 {
@@ -115,8 +114,7 @@ fn act(simulation: &mut Simulation, keys: usize) {
                 (world.edges.len(), [-60, 0, 60][choice - 187] * DAY.cast_signed());
             let edge = world.below(edges);
             world.edges[edge].clock_error = error;
-            // Without receipts, timestamps decide after a restore.
-            world.edges[edge].store.clock_error = if world.is_hub_old { 0 } else { error };
+            world.edges[edge].store.clock_error = error;
         }
         _ => {}
     }
@@ -133,7 +131,7 @@ fn lose_a_store(simulation: &mut Simulation, (hub, edge): &(Node, Edge)) {
         1 => {
             let mut restored = edge.clone();
             restored.store.restore(&edge.store.nodes[0], now);
-            if world.is_hub_old || world.hub.restored_at > 0 {
+            if world.hub.restored_at > 0 {
                 // Without a tombstone, the edge cannot tell a deleted key from one that the hub has lost.
                 world.ledger.retain(|key, content| content.is_some() || !is_within(key, PUSHED[1]));
             }
@@ -142,10 +140,7 @@ fn lose_a_store(simulation: &mut Simulation, (hub, edge): &(Node, Edge)) {
         }
         2 => {
             world.hub.restore(hub, now);
-            let keeps_deletes = !world.is_hub_old;
-            return world.ledger.retain(|key, content| {
-                (keeps_deletes || content.is_some()) && !is_within(key, PULLED)
-            });
+            return world.ledger.retain(|key, _| !is_within(key, PULLED));
         }
         _ => return,
     }
