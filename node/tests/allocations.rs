@@ -11,7 +11,6 @@ use std::sync::Arc;
 
 use kvs_api::http::server::Server;
 use kvs_config::Settings;
-use kvs_core::Format;
 use kvs_runtime::node::running::Running;
 use kvs_system::time::SystemClock;
 use kvs_testing::wait::{self, DEADLINE};
@@ -101,7 +100,7 @@ fn requests_stay_within_their_budgets_of_allocations() {
     let settings = Settings { data_dir, port: 0, peer_port: Some(0), ..Settings::default() };
     let server = Server::bind(&settings).unwrap();
     let (address, clock) = (server.local_addr(), Arc::new(SystemClock));
-    let running = Running::start_at(settings, clock, address, Format::NEWEST).unwrap();
+    let running = Running::start_at(settings, clock, address).unwrap();
     let shutdown = CancellationToken::new();
     let serving = TaskTracker::new().spawn(server.serve(running.node.clone(), shutdown.clone()));
     let root_token = wait::block_until("the first token exists", || {

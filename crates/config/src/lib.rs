@@ -43,7 +43,7 @@ pub use crate::{
     print::{default_file, effective_listing, first_file, schema},
     quantity::{Duration, QuantityError, Size},
     reload::{Changes, diff, may_be_live, reloadable},
-    schedule::{Schedule, ScheduleError, ZonedError},
+    schedule::{Schedule, ScheduleError},
     settings::{BASIC_SETTINGS, BackupS3, Kubernetes, Limits, PeerTls, Settings, Tls},
     site::{LinkAddressError, check_link},
     source::Origin,

@@ -39,7 +39,6 @@ use thiserror::Error;
 pub use self::directory::{Directory, Rights};
 pub use self::generation::Generation;
 pub use self::path::{AccountPath, Revocation, Revoked};
-pub use self::record::TokenDetails;
 pub use self::record::{
     AccountRecord, AccountRecordError, FORMAT, Group, GroupMembership, SigningKey, Token, User,
     decode, encode,

@@ -234,7 +234,7 @@ pub fn version_parts(value: &[u8]) -> Option<[&[u8]; 2]> {
     Some([&value[..1], value.get(10 + REVISION * kept..)?])
 }
 
-/// A peer's version can arrive before the record that raises the format, and must not lose any of its parts.
+/// No version loses its fields or its lineage, whatever format is asked for.
 fn format_for(version: &Version, format: Format) -> Format {
     if version.fields.is_some() || version.lineage.is_some() {
         format.max(Format::Four)

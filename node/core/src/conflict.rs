@@ -28,9 +28,6 @@ pub const PREFIX: &str = "_system/conflicts";
 /// How long a conflict is listed.
 pub const KEPT: Duration = Duration::from_hours(7 * 24);
 
-/// The largest version that is stored in base64, which makes it as large as the largest value.
-const MAX_BASE64: usize = 48 << 20;
-
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Conflict {
     /// The key of a value or of metadata, or the system key of an account or an edge.
@@ -64,8 +61,8 @@ impl Winner {
     }
 }
 
-/// The value of a record is this JSON, a line feed, and the version that lost, encoded as on disk. Releases before
-/// format 4 skip such records, and list only those that have the version in `lost`.
+/// The value of a record is this JSON, a line feed, and the version that lost, encoded as on disk. Formats before 4
+/// have only the JSON, with the version in `lost`.
 #[derive(Serialize, Deserialize)]
 struct Stored {
     key: String,
@@ -158,22 +155,16 @@ impl Conflict {
 
     fn body(&self, format: Format) -> Body {
         let lost = codec::encode(&self.lost, format);
-        let for_earlier_releases =
-            format < Format::Four && self.field.is_none() && lost.len() <= MAX_BASE64;
         let stored = Stored {
             key: self.key.as_str().to_owned(),
-            lost: for_earlier_releases.then(|| STANDARD.encode(&lost)),
+            lost: None,
             winner: self.winner,
             reason: self.reason,
             field: self.field.clone(),
         };
         // Plain structs of texts and numbers, whose serialization cannot fail.
         let json = serde_json::to_vec(&stored).unwrap_or_default();
-        Body::Value(if for_earlier_releases {
-            Value::plain(ContentType::JSON, json.into())
-        } else {
-            Value::plain(ContentType::bytes(), [&json[..], b"\n", &lost].concat().into())
-        })
+        Body::Value(Value::plain(ContentType::bytes(), [&json[..], b"\n", &lost].concat().into()))
     }
 
     /// Reads the value of a record; nothing if this build does not know it.
@@ -240,6 +231,14 @@ mod tests {
     }
 
     fn stored(conflict: &Conflict, format: Format) -> Bytes {
+        if format == Format::Three {
+            let lost = STANDARD.encode(codec::encode(&conflict.lost, format));
+            let winner = serde_json::to_string(&conflict.winner).unwrap();
+            return format!(
+                r#"{{"key":"a/b","lost":"{lost}","winner":{winner},"reason":"older"}}"#
+            )
+            .into();
+        }
         let Body::Value(value) = conflict.body(format) else { panic!("{conflict:?}") };
         value.bytes().unwrap()
     }
@@ -250,20 +249,10 @@ mod tests {
     }
 
     #[test]
-    fn earlier_releases_can_read_the_conflict_of_a_value_in_format_3() {
-        let conflict = find(&value(1, 10), &value(2, 20)).unwrap();
-        let json: Json = serde_json::from_slice(&stored(&conflict, Format::Three)).unwrap();
-        let lost = STANDARD.decode(json["lost"].as_str().unwrap()).unwrap();
-        assert_eq!(codec::format_of(&lost), Some(Format::Three));
-    }
-
-    #[test]
     fn a_record_that_an_earlier_release_made_too_large_is_sent_in_a_size_that_it_accepts() {
         let conflict = large_conflict(64 << 20);
-        let lost = STANDARD.encode(codec::encode(&conflict.lost, Format::Three));
-        let winner = serde_json::to_string(&conflict.winner).unwrap();
-        let json = format!(r#"{{"key":"a/b","lost":"{lost}","winner":{winner},"reason":"older"}}"#);
-        let old = version(1, 30, Body::Value(Value::plain(ContentType::JSON, json.into())));
+        let json = stored(&conflict, Format::Three);
+        let old = version(1, 30, Body::Value(Value::plain(ContentType::JSON, json)));
         let record = conflict.record().unwrap().encode().into();
         let sent = EncodedVersion { record, version: codec::encode(&old, Format::Three).into() };
         let received = VersionBatch::pack(&[sent]).unpack().unwrap().remove(0);

@@ -7,7 +7,6 @@ use thiserror::Error;
 
 use crate::clock::{Timestamp, UnixMillis};
 use crate::fields::{self, Edited, FieldWrites};
-use crate::format::Format;
 use crate::id::{NodeTag, UserId, VersionId};
 use crate::key::RecordId;
 use crate::merge::{MergeOutcome, Superseded, merge};
@@ -107,14 +106,11 @@ pub struct WriteContext<'a> {
     pub purge_horizon: Timestamp,
     /// What the client knows and this node may lack: the write replaces that too.
     pub known: &'a VersionVector,
-    /// The format that the cluster writes.
-    pub format: Format,
 }
 
 impl WriteContext<'_> {
-    fn lineage(&self, current: Option<&Head>) -> Option<Lineage> {
-        let previous = current.map(|head| head.timestamp);
-        (self.format >= Format::Four).then_some(Lineage { previous, author: self.user })
+    fn lineage(&self, current: Option<&Head>) -> Lineage {
+        Lineage { previous: current.map(|head| head.timestamp), author: self.user }
     }
 
     /// What a new version replaces.
@@ -235,10 +231,8 @@ pub fn decide(current: Option<&Head>, command: Command, context: &WriteContext<'
             }
         }
         Command::Delete { condition, uuid } => delete(current, &condition, uuid, context),
-        Command::Edit(edited, command) if context.format >= Format::Four => {
-            decide(current, *command, context)
-                .map(|version| fields::edit(current, version, &edited, context.purge_horizon))
-        }
+        Command::Edit(edited, command) => decide(current, *command, context)
+            .map(|version| fields::edit(current, version, &edited, context.purge_horizon)),
         Command::Rollback(owner, command) => {
             decide(current, *command, context).map(|version| Version { owner, ..version })
         }
@@ -252,9 +246,7 @@ pub fn decide(current: Option<&Head>, command: Command, context: &WriteContext<'
             decide(current, *command, context).map(|version| Version { lineage: None, ..version })
         }
         Command::Guarded(..) | Command::Return(..) => Decision::Reject(Rejection::Changed),
-        Command::Edit(_, command) | Command::WithContext(_, command) => {
-            decide(current, *command, context)
-        }
+        Command::WithContext(_, command) => decide(current, *command, context),
     }
 }
 
@@ -311,7 +303,7 @@ fn put(
         expires_at,
         replaced: context.replaced(current),
         fields: None,
-        lineage: context.lineage(current),
+        lineage: Some(context.lineage(current)),
         body,
     };
     commit(current, version)
@@ -344,7 +336,7 @@ fn delete(
         expires_at: None,
         replaced: context.replaced(current),
         fields: None,
-        lineage: context.lineage(current),
+        lineage: Some(context.lineage(current)),
         body: Body::Tombstone,
     };
     commit(current, tombstone)

@@ -29,7 +29,8 @@
 //! - [`start_over`]: when a node gives up its store.
 //! - [`peer_clocks`]: what the clocks of peers show.
 //! - [`contact`]: whether this node is cut off from all other members.
-//! - [`admin`]: leaving, forgetting a member, upgrading the format.
+//! - [`admin`]: leaving, and forgetting a member.
+//! - [`formats`]: raising the format that the cluster writes.
 //! - [`sites`]: members that are reached over links; it lists further files.
 //! - [`peer`], [`status`]: what the engine knows of each peer, and what it reports.
 
@@ -41,6 +42,7 @@ mod coverage;
 mod disk_faults;
 mod failures;
 mod follow_logs;
+mod formats;
 mod forwarding;
 mod founding;
 mod handshake;
@@ -72,6 +74,7 @@ mod twins;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::format::Format;
 use crate::id::NodeId;
 use crate::members::{MemberRecords, MemberState};
 use crate::seen::LogInterval;
@@ -79,7 +82,6 @@ use crate::watermarks::{WatermarkTracker, sync_point};
 use crate::wire::{Hello, PeerRequest, PeerResponse, RunId};
 
 pub use crate::timekeeper::Now;
-pub use crate::wire::older::allows_rejoin;
 pub use crate::wire::{LogPosition, Phase};
 pub use bootstrap_progress::BootstrapProgress;
 pub use contact::LastContact;
@@ -154,6 +156,8 @@ pub struct Engine {
     /// which a search for a peer to sync with moves on even if there is none.
     next_single_member_advance_at: Duration,
     has_compared_clock: bool,
+    /// The format whose record this node has written since its start.
+    recorded_format: Option<Format>,
     /// When a part of any peer's log last arrived, which peers send every second, or a peer last completed a sync. A peer that
     /// this node cannot connect to still starts syncs.
     last_contact_at: Option<Duration>,
@@ -222,6 +226,7 @@ impl Engine {
             rest: Rest::new(initialized),
             next_single_member_advance_at: now.uptime + first_advance,
             has_compared_clock: false,
+            recorded_format: None,
             last_contact_at: None,
             leaving: left.then(LeaveState::of_earlier_run),
             disk_fault: None,
@@ -347,9 +352,6 @@ impl Engine {
                     peer.next_sync_at = now.uptime;
                 }
             }
-            Input::EarlierRelease(peer) => {
-                self.peers.entry(peer).or_default().is_of_earlier_release = true;
-            }
             Input::SiteOf(peer, site) => self.peers.entry(peer).or_default().site = site,
             Input::Seed(peer) => self.peers.entry(peer).or_default().is_seed = true,
             Input::SilentSeeds(seeds) => self.note_silent_seeds(seeds),
@@ -383,6 +385,7 @@ impl Engine {
             self.restore_own_record(now, host)?;
             self.advance_single_member(now, host)?;
             self.advance_purge_horizon(host)?;
+            self.raise_members_behind(host)?;
         }
         self.note_peers();
         self.start_over_if_removed();

@@ -18,7 +18,7 @@ use crate::version::{Body, BodyKind, Head, Version};
 
 /// The prefix of the records.
 pub const PREFIX: &str = "_system/erasures";
-/// The lifetime of a record. A node of an earlier release ignores it, and follows it if it is upgraded within this time.
+/// The lifetime of a record.
 pub const KEPT: Duration = Duration::from_hours(90 * 24);
 
 #[derive(Clone, Debug, PartialEq, Eq)]

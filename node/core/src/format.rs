@@ -1,8 +1,9 @@
 //! The formats of versions: which ones a build knows, and which one a cluster writes.
 //!
-//! A build reads and writes all of them. All nodes of a cluster write the same one. An administrator
-//! raises it (`kvs cluster upgrade`) once every member reads a later one; until then any node can
-//! return to the previous release. The choice is a record, replicated like any other.
+//! A build reads all of them, and writes none before [`Format::OLDEST_WRITTEN`]. A node raises an older store to that
+//! format when it starts, and rewrites nothing, since each version names its own format. An administrator raises a
+//! cluster further (`kvs cluster upgrade`) once every member reads a later format; until then any node can return to the
+//! previous release. Other members learn the format from a record, replicated like any other.
 //!
 //! Digests cover timestamps and ids, not encodings, so nodes that write different formats compare as
 //! equal.
@@ -36,6 +37,8 @@ impl Format {
     /// All that this build knows, oldest first.
     pub const ALL: [Self; 4] = [Self::One, Self::Two, Self::Three, Self::Four];
     pub const NEWEST: Self = Self::Four;
+    /// Every release that replicates with this one reads it.
+    pub const OLDEST_WRITTEN: Self = Self::Four;
 
     /// The first byte of every version in this format.
     pub const fn number(self) -> u8 {

@@ -81,13 +81,6 @@ pub struct Claims {
     pub iat: UnixSeconds,
     pub exp: UnixSeconds,
     pub jti: TokenId,
-}
-
-/// [`Claims`] with those that releases up to 0.4 ignore.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AllClaims {
-    #[serde(flatten)]
-    pub claims: Claims,
     /// Only tokens of `kvs login` have this claim: the groups that the issuer named at the sign-in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub groups: Option<Vec<GroupId>>,

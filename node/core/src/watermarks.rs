@@ -399,12 +399,7 @@ impl WatermarkTracker {
 
     /// The member that keeps the horizon from rising: the one with the least `replicated_up_to`, or
     /// one that has published none.
-    pub fn purge_blocker(&self, members: &MemberRecords) -> Option<NodeId> {
-        self.blocker_by(members, |node| self.received_up_to(node))
-    }
-
-    /// [`Self::purge_blocker`], with another [`Self::received_up_to`].
-    pub(crate) fn blocker_by(
+    pub(crate) fn purge_blocker(
         &self,
         members: &MemberRecords,
         received_up_to: impl Fn(NodeId) -> Option<Timestamp>,

@@ -12,7 +12,6 @@
 //! allocate more than a bound.
 
 mod encoding;
-pub(crate) mod older;
 mod route;
 mod sites;
 
@@ -46,25 +45,8 @@ use crate::watermarks::{Proofs, Watermarks};
 
 /// The newest version of this protocol that this build supports.
 pub const PROTOCOL: u16 = 7;
-/// The first version in which the syncs of idle nodes need not advance their clocks.
-pub(crate) const REST_PROTOCOL: u16 = 7;
-/// The first version with [`Forwarded::Health`] and [`LinkState::Refused`].
-pub const HEALTH_PROTOCOL: u16 = 6;
-/// The first version with [`Forwarded::Presence`] and [`Refusal::OtherSite`].
-pub const PRESENCE_PROTOCOL: u16 = 5;
-/// The first version in which a node keeps its store when it meets one that was founded apart, and sends the flags of
-/// [`HelloHeader`].
-pub const KEEPING_PROTOCOL: u16 = 4;
-/// The first version with [`Refusal::Busy`].
-pub const BUSY_PROTOCOL: u16 = 4;
-/// The first version with [`Forwarded`] and [`PeerRequest::Proofs`].
-pub const SITES_PROTOCOL: u16 = 4;
-/// The first version with [`PeerRequest::Scan`].
-pub const SCAN_PROTOCOL: u16 = 3;
-/// The first version in which nodes report what they have seen ([`PeerRequest::Seen`],
-/// [`Frame::interval`]).
-pub const SEEN_PROTOCOL: u16 = 2;
-pub const OLDEST_PROTOCOL: u16 = 1;
+/// The version of release 0.5.
+pub const OLDEST_PROTOCOL: u16 = 7;
 
 /// A request of replication to a peer: see [`PeerRoute`].
 #[derive(Clone, Debug, PartialEq)]
@@ -130,9 +112,8 @@ pub enum PeerResponse {
 pub enum Refusal {
     #[error("the refusing node belongs to cluster {0}")]
     OtherCluster(Uuid),
-    #[error(
-        "the refusing node supports protocols {oldest} to {newest}, this build {OLDEST_PROTOCOL} to {PROTOCOL}"
-    )]
+    /// The protocols of the refusing node or, if they end before [`OLDEST_PROTOCOL`], of the node that is too old.
+    #[error("{}", describe_protocols(*oldest, *newest))]
     Protocol { oldest: u16, newest: u16 },
     /// The refused node may have missed deletes whose tombstones were purged.
     #[error("the refused node may have missed deletes whose tombstones were purged")]
@@ -182,7 +163,7 @@ pub enum Refusal {
     RefusingNodeWasForgotten,
     #[error("the member {0} has no site yet; restart it with the setting `site`, or forget it")]
     MemberWithoutSite(String),
-    /// Only release 0.2 sends this.
+    /// Never sent. It stays because variants are numbered by their position.
     #[error("their clocks differ by more than `max_clock_drift`")]
     ClocksDiffer,
     #[error(
@@ -193,6 +174,30 @@ pub enum Refusal {
     /// Only sent to a node that has introduced itself with its site.
     #[error("the refusing node is at the site {0}, which is reached only over links")]
     OtherSite(SiteName),
+}
+
+fn describe_protocols(oldest: u16, newest: u16) -> String {
+    if newest < OLDEST_PROTOCOL {
+        return "a release before 0.5 cannot replicate with 0.6 or later, and both nodes keep their data; \
+                bring the cluster to 0.5 first, one release at a time"
+            .to_owned();
+    }
+    format!(
+        "the refusing node supports protocols {oldest} to {newest}, this build {OLDEST_PROTOCOL} to {PROTOCOL}"
+    )
+}
+
+impl Refusal {
+    /// Whether the other node runs a release before 0.5.
+    pub(crate) const fn is_for_old_release(&self) -> bool {
+        matches!(self, Self::Protocol { newest, .. } if *newest < OLDEST_PROTOCOL)
+    }
+
+    /// The form in which this refusal is sent. An old release would describe it only by the numbers of protocols, but
+    /// prints the text of [`Self::Unreadable`] in full.
+    pub(crate) fn for_sending(self) -> Self {
+        if self.is_for_old_release() { Self::Unreadable(self.to_string()) } else { self }
+    }
 }
 
 /// Identifies one run of a node's process. Every step of a sync carries the run that the
@@ -282,8 +287,7 @@ pub struct Hello {
     pub newest_format: u8,
 }
 
-/// The newest protocol of a node, and flags in the bits above it. Earlier releases refuse a hello with further fields,
-/// but only compare this number with small ones.
+/// The newest protocol of a node, and flags in the bits above it. Nodes refuse a hello with further fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "u16", into = "u16")]
 #[expect(clippy::struct_excessive_bools, reason = "each is a bit of a message")]
@@ -391,7 +395,11 @@ impl Hello {
         if self.cluster != cluster {
             return Some(Refusal::OtherCluster(cluster));
         }
-        if self.oldest_protocol > PROTOCOL || self.header.newest_protocol < OLDEST_PROTOCOL {
+        let (oldest, newest_protocol) = (self.oldest_protocol, self.header.newest_protocol);
+        if newest_protocol < OLDEST_PROTOCOL {
+            return Some(Refusal::Protocol { oldest, newest: newest_protocol });
+        }
+        if oldest > PROTOCOL {
             return Some(Refusal::Protocol { oldest: OLDEST_PROTOCOL, newest: PROTOCOL });
         }
         let refused =
@@ -407,6 +415,9 @@ const MAX_JOINED: usize = 32 << 10;
 /// A piece of the stream of what a node accepts from its clients.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Frame {
+    /// With its versions, the receiver has everything in this interval that the sender accepted.
+    /// Nothing if some were left out, because they were replaced before they were sent.
+    pub interval: Option<LogInterval>,
     pub watermarks: Watermarks,
     /// The sender's wall clock.
     pub wall: UnixMillis,
@@ -420,11 +431,6 @@ pub struct Frame {
     pub bytes_behind: u64,
     /// In commit order.
     pub versions: VersionBatch,
-    /// With these versions, the receiver has everything in this interval that the sender accepted.
-    /// Nothing if some were left out, because they were replaced before they were sent. Sent only
-    /// to peers that know it ([`StreamRequest::with_intervals`]).
-    #[serde(skip)]
-    pub interval: Option<LogInterval>,
 }
 
 impl Frame {

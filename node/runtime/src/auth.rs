@@ -15,16 +15,15 @@ mod recent_uses;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
 use kvs_client::ClusterFile;
-use kvs_core::account::{AccountPath, Directory, KeyId, Revoked, SigningKey, TokenDetails, decode};
-use kvs_core::token::{AllClaims, Claims, Expected, Lifetimes, TokenError, UnixSeconds};
-use kvs_core::{Body, GroupId, Key, TokenId, UnixMillis, Version, key};
+use kvs_core::account::{AccountPath, Directory, KeyId, Revoked, SigningKey, decode};
+use kvs_core::token::{Claims, Expected, Lifetimes, TokenError};
+use kvs_core::{Body, Key, TokenId, UnixMillis, Version, key};
 use kvs_storage::caller::AuthenticatedUser;
 use kvs_storage::clock::NodeClock;
 use kvs_storage::local;
@@ -87,9 +86,6 @@ pub struct Authenticator {
     /// The number of changes so far. A cached result is current as long as it does not change.
     generation: watch::Sender<u64>,
     cache: Cache<[u8; 32], CachedToken>,
-    /// The claim `groups` of each verified token that has it, and the end of that token. [`Claims`] cannot gain a field,
-    /// and a stream outlasts the entry of its token in the cache.
-    logins: RwLock<BTreeMap<TokenId, (Vec<GroupId>, UnixSeconds)>>,
     expiring: ExpiringCredentials,
     expired: ExpiredCredentials,
     pub(crate) recent_uses: RecentUses,
@@ -127,7 +123,6 @@ impl Authenticator {
             directory: RwLock::default(),
             generation: watch::Sender::new(0),
             cache: Cache::new(CACHED_TOKENS),
-            logins: RwLock::default(),
             expiring: ExpiringCredentials::default(),
             expired: ExpiredCredentials::default(),
             recent_uses: RecentUses::default(),
@@ -294,18 +289,11 @@ impl Authenticator {
         now: UnixMillis,
     ) -> Result<AuthenticatedUser, TokenError> {
         claims.period().check(self.judged_at(&claims, now), self.drift)?;
-        let groups = self.login_groups(claims.jti).unwrap_or_default();
         let directory = self.directory();
-        let rights = directory.rights_with_groups(&kid, &claims, &groups, now)?;
+        let rights = directory.rights(&kid, &claims, now)?;
         let name = directory.user_by_id(rights.user, now).map(|user| user.name.clone());
         let name = name.ok_or(TokenError::User)?;
         Ok(AuthenticatedUser::new(name, rights, kid, claims))
-    }
-
-    /// The claim `groups` of a verified token. Only those of `kvs login` have it.
-    pub fn login_groups(&self, token: TokenId) -> Option<Vec<GroupId>> {
-        let logins = self.logins.read().unwrap_or_else(PoisonError::into_inner);
-        logins.get(&token).map(|(groups, _)| groups.clone())
     }
 
     fn judged_at(&self, claims: &Claims, now: UnixMillis) -> UnixMillis {
@@ -331,14 +319,10 @@ impl Authenticator {
             let key = directory.signing_key(&kid, now).ok_or_else(unknown)?;
             PublicKey::ed25519(&key.public)
         };
-        let AllClaims { claims, groups } = token.verify(&key)?;
+        let claims: Claims = token.verify(&key)?;
         let audience = cluster_keys.cluster.to_string();
         let (now, drift) = (self.judged_at(&claims, now), self.drift);
         claims.check(&Expected { issuer: ISSUER, audience: &audience, now, drift })?;
-        if let Some(groups) = groups {
-            let mut logins = self.logins.write().unwrap_or_else(PoisonError::into_inner);
-            logins.insert(claims.jti, (groups, claims.exp));
-        }
         Ok((kid, claims))
     }
 
@@ -355,8 +339,6 @@ impl Authenticator {
     /// Removes expired revocations from memory.
     pub(crate) fn purge_expired(&self, now: UnixMillis) {
         self.directory.write().unwrap_or_else(PoisonError::into_inner).purge_expired(now);
-        let mut logins = self.logins.write().unwrap_or_else(PoisonError::into_inner);
-        logins.retain(|_, (_, end)| now < end.millis());
     }
 
     /// Seals the signing keys that were not sealed with every secret of the cluster, and returns them.
@@ -427,15 +409,8 @@ pub(crate) fn stored_directory(store: &dyn Read, now: UnixMillis) -> Result<Dire
 fn apply(directory: &mut Directory, path: &AccountPath, key: &Key, version: &Version) {
     let Body::Value(value) = &version.body else { return directory.remove(path) };
     let decoded = value.bytes().map_err(|error| error.to_string());
-    let with_body = |body: bytes::Bytes| decode(key, &body).map(|record| (record, body));
-    match decoded.and_then(|body| with_body(body).map_err(|error| error.to_string())) {
-        Ok((record, body)) => {
-            directory.put(version.timestamp, record);
-            if let AccountPath::Token(id) = path {
-                let details = TokenDetails::decode(key, &body).unwrap_or_default();
-                directory.put_token_details(*id, details);
-            }
-        }
+    match decoded.and_then(|body| decode(key, &body).map_err(|error| error.to_string())) {
+        Ok(record) => directory.put(version.timestamp, record),
         Err(error) => {
             tracing::error!(error, "ignoring an account record that cannot be read");
             directory.remove(path);

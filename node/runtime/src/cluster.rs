@@ -182,17 +182,12 @@ impl Cluster {
     /// member; `None` after `timeout`, or at once if no other node can be reached.
     ///
     /// What was only sent is lost if the stream ends before the member has read it, so a member must confirm the last
-    /// write. Members of the first release cannot: among only those, sending has to do.
+    /// write.
     pub async fn hand_over(&self, database: &Database, timeout: Duration) -> Option<NodeId> {
         if self.is_isolated() {
             return None;
         }
         let coverage = self.engine.latest().coverage.clone();
-        if coverage.confirming.is_empty() && !coverage.predating_seen.is_empty() {
-            let position = *database.writer().committed().borrow();
-            let sent = self.replication.wait_until_sent(position, &coverage.predating_seen);
-            return tokio::time::timeout(timeout, sent).await.ok().flatten();
-        }
         // The gateway of another site counts only if no member of this one can confirm.
         let local = if coverage.confirming.is_empty() { 1 } else { 2 };
         let needed = Copies { nodes: 2, local, sites: 1 };

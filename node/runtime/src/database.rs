@@ -26,7 +26,7 @@ use kvs_core::audit::Subject;
 use kvs_core::engine::{Cause, StartOver};
 use kvs_core::quota::Usage;
 use kvs_core::timekeeper::Now;
-use kvs_core::{Format, Timestamp, UnixMillis};
+use kvs_core::{Timestamp, UnixMillis};
 use kvs_storage::clock::NodeClock;
 use kvs_storage::digest::Digest;
 use kvs_storage::local::{self, Identity, LogEpochs};
@@ -90,7 +90,6 @@ pub struct Database {
     started: UnixMillis,
     started_at: Instant,
     tail: Arc<RecentWrites>,
-    newest_format: Format,
     audit: Arc<Audit>,
     disk: watch::Sender<DiskState>,
     lifecycle: Lifecycle,
@@ -211,11 +210,6 @@ impl Database {
     /// Whether less space is free than `disk_reserve`, so that new data is refused.
     pub fn is_disk_full(&self) -> bool {
         self.store.disk_space().is_ok_and(|space| !space.allows_writes())
-    }
-
-    /// The newest format of versions that this program supports.
-    pub const fn newest_format(&self) -> Format {
-        self.newest_format
     }
 
     /// Must be called before tombstones up to `horizon` are purged, so that no reader of changes misses one unnoticed.

@@ -12,7 +12,6 @@ use clap::Args;
 use kvs_cli::config::SettingFlags;
 use kvs_cli::{CommandResult, Failure};
 use kvs_config::LogFormat;
-use kvs_core::Format;
 use kvs_system::config::{self, Environment, Sources};
 use kvs_system::logging::{self, json};
 use kvs_system::time::{Clock, SystemClock, WrongClock};
@@ -60,24 +59,8 @@ pub(super) struct Run {
     #[arg(long, hide = true)]
     clock_offset: Option<PathBuf>,
 
-    /// For tests: behave like a release that supports no later data format
-    #[arg(long, hide = true, value_parser = parse_format)]
-    newest_format: Option<Format>,
-
     #[command(flatten)]
     settings: SettingFlags,
-}
-
-fn parse_format(number: &str) -> Result<Format, String> {
-    let format = number.parse().ok().and_then(Format::of);
-    format.ok_or_else(|| format!("a format is a number from 1 to {}", Format::NEWEST.number()))
-}
-
-/// What a node takes from its environment, and tests replace.
-#[derive(Clone)]
-struct Platform {
-    clock: Arc<dyn Clock>,
-    newest_format: Format,
 }
 
 impl Run {
@@ -111,7 +94,6 @@ impl Run {
             None => Arc::new(SystemClock),
             Some(offset) => Arc::new(WrongClock(offset)),
         };
-        let newest_format = self.newest_format.unwrap_or(Format::NEWEST);
         let mut instance = match &self.instance {
             Some(name) => Instance::background(name, &sources, format, self.on_terminal)?,
             None => Instance::foreground(&sources, format),
@@ -124,9 +106,8 @@ impl Run {
         }
         allocator::fit_to_node(&effective.settings);
         let reload = Reload::new(sources, effective, logging);
-        let platform = Platform { clock, newest_format };
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-        let result = runtime.block_on(lifecycle::run(reload, &platform, &mut instance));
+        let result = runtime.block_on(lifecycle::run(reload, &clock, &mut instance));
         if let (Err(Failure::Reason { text, .. }), true) = (&result, instance.must_log_failure()) {
             tracing::error!(reason = text, "the node failed");
         }

@@ -43,6 +43,7 @@ impl AuthenticatedUser {
             // The decision reads the clock again, and must not find a token that has expired.
             exp: UnixSeconds(UnixSeconds::of(now).0 + 24 * 60 * 60),
             jti: TokenId::new(Uuid::nil()),
+            groups: None,
         };
         Self::new(name, rights, KeyId::none(), claims)
     }

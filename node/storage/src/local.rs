@@ -150,26 +150,16 @@ impl From<IdentityRow> for Identity {
     }
 }
 
-/// Reads the state of a store, creates it in a new one, and marks the store as in use.
+/// Reads the state of a store, creates it in a new one, raises an old format, and marks the store as in use.
 pub fn open(store: &dyn Store, path: &Path, now: UnixMillis) -> Result<LocalState, OpenError> {
-    open_up_to(store, path, now, Format::NEWEST)
-}
-
-/// Like [`open`], for a node that supports formats up to `newest`.
-pub fn open_up_to(
-    store: &dyn Store,
-    path: &Path,
-    now: UnixMillis,
-    newest: Format,
-) -> Result<LocalState, OpenError> {
-    reset_if_scheduled(store, path, newest)?;
-    read_or_create(store, now, newest)
+    reset_if_scheduled(store, path)?;
+    read_or_create(store, now)
         .map_err(|error| OpenError::Failed { path: path.to_owned(), reason: error.to_string() })
 }
 
 /// Refuses the store of a later release.
-pub fn check_format(store: &dyn Store, path: &Path, newest: Format) -> Result<(), OpenError> {
-    let supported = u64::from(newest.number());
+pub fn check_format(store: &dyn Store, path: &Path) -> Result<(), OpenError> {
+    let supported = u64::from(Format::NEWEST.number());
     let failed = |reason| OpenError::Failed { path: path.to_owned(), reason };
     let row = store.get(Column::Local, local::FORMAT).map_err(|error| failed(error.to_string()))?;
     match row.as_deref().map(number) {
@@ -237,16 +227,12 @@ pub fn format_row(format: Format) -> OwnedRow {
 
 /// The format that versions are written in. A new store begins with the newest, until its node joins a cluster that
 /// writes another one.
-fn read_format(store: &dyn Read, newest: Format) -> Result<Format, StoreError> {
+fn read_format(store: &dyn Read) -> Result<Format, StoreError> {
     let number = read_number(store, local::FORMAT)?.and_then(|number| u8::try_from(number).ok());
-    Ok(number.and_then(Format::of).unwrap_or(newest))
+    Ok(number.and_then(Format::of).unwrap_or(Format::NEWEST))
 }
 
-fn read_or_create(
-    store: &dyn Store,
-    now: UnixMillis,
-    newest: Format,
-) -> Result<LocalState, StoreError> {
+fn read_or_create(store: &dyn Store, now: UnixMillis) -> Result<LocalState, StoreError> {
     let mut batch = Batch::default();
     let clean: Option<Clean> = read_json(store, local::CLEAN)?;
     // The last commit that reached the disk, whose record may have been purged.
@@ -261,6 +247,7 @@ fn read_or_create(
     let identity = read_or_create_identity(store, now, &mut batch)?;
     let clock_floor = clean.as_ref().map_or(floor, |clean| Timestamp::from_bits(clean.clock));
     let seen = save_accepted(store, identity.node, clock_floor, &mut batch)?;
+    let stored_format = read_format(store)?;
     let state = LocalState {
         last_accepted: seen.last_of(identity.node).unwrap_or(Timestamp::MIN),
         identity,
@@ -268,7 +255,7 @@ fn read_or_create(
         clock_floor,
         next_sequence: survived + 1,
         purge_horizon: purge_horizon(store)?.unwrap_or(Timestamp::MIN),
-        format: read_format(store, newest)?,
+        format: stored_format.max(Format::OLDEST_WRITTEN),
         retentions: retentions(store)?,
     };
     let (name, format) = format_row(state.format);
@@ -276,6 +263,10 @@ fn read_or_create(
     put_json(&mut batch, local::LOG_EPOCHS, &state.log_epochs)?;
     batch.delete(Column::Local, local::CLEAN);
     store.write(&batch, Flush::Synced)?;
+    if stored_format < state.format {
+        let (from, to) = (stored_format.number(), state.format.number());
+        tracing::info!(from, to, "the data format of the store was raised");
+    }
     Ok(state)
 }
 
@@ -433,25 +424,28 @@ mod tests {
         assert_eq!(start(&store).next_sequence, 9);
     }
 
-    #[test]
-    fn a_newer_format_is_refused_with_both_numbers() {
+    fn store_in_format(number: u64) -> MemoryStore {
         let store = MemoryStore::default();
-        let mut batch = Batch::default();
-        batch.put(Column::Local, local::FORMAT, &2u64.to_be_bytes());
-        store.write(&batch, Flush::Later).unwrap();
-        let open = |newest| open_up_to(&store, Path::new("memory"), UnixMillis(7), newest);
-        let error = open(Format::One).unwrap_err().to_string();
-        assert!(error.contains("format 2") && error.contains("up to 1"), "{error}");
-        assert_eq!(open(Format::Two).unwrap().format, Format::Two);
+        start(&store);
+        store.write(&Batch::local(local::FORMAT, &number.to_be_bytes()), Flush::Later).unwrap();
+        store
     }
 
     #[test]
-    fn a_store_keeps_the_format_that_it_began_with() {
-        let store = MemoryStore::default();
-        let format = |newest| {
-            let open = open_up_to(&store, Path::new("memory"), UnixMillis(7), newest);
-            open.unwrap().format
-        };
-        assert_eq!([Format::One, Format::Two].map(format), [Format::One; 2]);
+    fn a_newer_format_is_refused_with_both_numbers() {
+        let error = open(&store_in_format(5), Path::new("memory"), UnixMillis(7)).unwrap_err();
+        let error = error.to_string();
+        assert!(error.contains("format 5") && error.contains("up to 4"), "{error}");
+    }
+
+    #[test]
+    fn a_start_raises_an_old_format_to_4_and_the_inspection_of_a_backup_does_not() {
+        for old in [Format::One, Format::Two, Format::Three] {
+            let store = store_in_format(old.number().into());
+            let stored = || backup::inspect(&store).unwrap().format;
+            check_format(&store, Path::new("memory")).unwrap();
+            assert_eq!(stored(), old);
+            assert_eq!((start(&store).format, stored()), (Format::Four, Format::Four));
+        }
     }
 }

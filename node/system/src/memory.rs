@@ -8,15 +8,7 @@ mod limit;
 
 use std::fs;
 
-use kvs_config::Settings;
-
 pub use self::limit::limit;
-
-/// Does without huge pages, whatever the settings are. The returned task has nothing left to do.
-pub fn fit_to(_settings: &Settings) -> impl Future<Output = ()> + use<> {
-    allow_huge_pages(false);
-    std::future::ready(())
-}
 
 /// Child processes inherit this.
 pub fn allow_huge_pages(is_allowed: bool) {

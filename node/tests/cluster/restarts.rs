@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use kvs_client::{ClientError, ClusterStatus, Drained, MetadataPatch};
+use kvs_client::{ClusterStatus, Drained, MetadataPatch};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
@@ -232,99 +232,4 @@ async fn a_bootstrap_continues_where_it_was_after_a_kill() {
     assert_eq!(node.text("many/003999").await.as_deref(), Some("3999"));
     node.wait_for_value("many/000003", &format!("\"{reached}\"")).await;
     all_converged(&[&source, &node]).await;
-}
-
-const NEWEST: u8 = kvs_core::Format::NEWEST.number();
-
-/// The home of a node with the previous release: it supports only the first format of versions.
-fn previous_release(home: &Home) -> Home {
-    home.clone().with_argument("--newest-format=1".to_owned())
-}
-
-/// Requests the newest format for the whole cluster. Returns the format, or why it was refused.
-async fn upgrade_format(node: &Process) -> Result<u8, String> {
-    match node.client().upgrade().await {
-        Ok(status) => Ok(status.format),
-        Err(ClientError::Problem(problem)) => Err(problem.detail),
-        Err(error) => panic!("{error}"),
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_rolling_upgrade_ends_with_the_newest_format() {
-    let site = Site::new();
-    let homes = site.cluster::<3>("");
-    let [mut first, mut second, third] =
-        homes.each_ref().map(|home| previous_release(home).start());
-    all_connected(&[&first, &second, &third]).await;
-    first.put("a", "1").await;
-    let format_1 = |status: &ClusterStatus| (status.format, status.newest_format) == (1, 1);
-    first.wait_for_status("the first format", format_1).await;
-    assert_eq!(upgrade_format(&first).await, Ok(1), "this release has no later format");
-
-    first.stop().await;
-    first = homes[0].start();
-    first.wait_until_ready().await;
-    all_connected(&[&first, &second, &third]).await;
-    let refused = upgrade_format(&first).await.unwrap_err();
-    assert!(refused.contains("reads formats up to 1"), "{refused}");
-    first.put("b", "1").await;
-    second.put("c", "1").await;
-    for node in [&second, &third] {
-        node.wait_for_value("b", "1").await;
-    }
-    // A node can be downgraded until the cluster uses the new format.
-    first.stop().await;
-    first = previous_release(&homes[0]).start();
-    first.wait_until_ready().await;
-    first.wait_for_value("c", "1").await;
-    first.stop().await;
-    first = homes[0].start();
-    second.stop().await;
-    second = homes[1].start();
-    all_connected(&[&first, &second, &third]).await;
-
-    third.stop().await;
-    let refused = upgrade_format(&first).await.unwrap_err();
-    assert!(refused.contains("node3"), "{refused}");
-    let standalone =
-        homes[2].clone().with_argument("--clustering-enabled=false".to_owned()).start();
-    standalone.wait_until_ready().await;
-    let refused = upgrade_format(&standalone).await.unwrap_err();
-    assert!(refused.contains("node1") || refused.contains("node2"), "{refused}");
-    standalone.stop().await;
-    let third = homes[2].start();
-    all_connected(&[&first, &second, &third]).await;
-    assert_eq!(upgrade_format(&first).await, Ok(NEWEST));
-    for node in [&first, &second, &third] {
-        node.wait_for_status("the newest format", |status| status.format == NEWEST).await;
-        node.put("d", "1").await;
-    }
-    all_converged(&[&first, &second, &third]).await;
-
-    third.stop().await;
-    let mut downgraded = previous_release(&homes[2]).start();
-    assert!(!downgraded.wait_for_exit().await.success());
-    assert!(downgraded.log().contains(&format!("format {NEWEST}")), "{}", downgraded.log());
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_new_node_uses_the_format_of_the_cluster() {
-    let site = Site::new();
-    let [old, new, late] = site.cluster::<3>("");
-    let first = previous_release(&old).start();
-    let second = new.start();
-    all_connected(&[&first, &second]).await;
-    let is_first = |status: &ClusterStatus| (status.format, status.newest_format) == (1, NEWEST);
-    second.wait_for_status("the first format", is_first).await;
-    first.stop().await;
-    let first = old.start();
-    all_connected(&[&first, &second]).await;
-    assert_eq!(upgrade_format(&second).await, Ok(NEWEST));
-    first.wait_for_status("the newest format", |status| status.format == NEWEST).await;
-
-    let refused = previous_release(&late).start();
-    refused.logs(["reads formats up to 1"]).await;
-    let status = first.status().await.unwrap();
-    assert_eq!(status.peers.iter().filter(|peer| peer.standing.is_some()).count(), 1);
 }

@@ -257,7 +257,7 @@ async fn the_list_keeps_100_deployments_and_all_of_30_days() {
     assert_eq!(count().await, 101);
 }
 
-/// Programs of earlier releases know nothing of holds, and name no `kind` or only that of an apply.
+/// A program need not know of holds, and may name no `kind` or only that of an apply.
 #[tokio::test]
 async fn the_node_enforces_a_hold_until_a_whole_apply_lacks_its_values() {
     let node = TestNode::start();
@@ -281,10 +281,9 @@ async fn the_node_enforces_a_hold_until_a_whole_apply_lacks_its_values() {
         let preview = next(&node, "?dry_run", request.clone()).await.expect(200).json();
         assert_eq!(preview["refusals"][0]["problem"]["type"], "urn:kvs:problem:held");
         let refused = next(&node, "", request).await;
-        assert_eq!(
-            (refused.status.as_u16(), refused.json()),
-            (409, preview["refusals"][0]["problem"].clone())
-        );
+        let mut problem = refused.json();
+        assert!(problem.as_object_mut().unwrap().remove("request_id").is_some());
+        assert_eq!((refused.status.as_u16(), &problem), (409, &preview["refusals"][0]["problem"]));
         assert!(!refused.text().contains("hunter2"));
     }
     next(&node, "", json!({ "id": "d-3", "kind": "apply" })).await.expect(201);

@@ -101,7 +101,7 @@ fn body_of(record: &AccountRecord) -> Body {
 
 impl World {
     /// A record that does not exist reads like a deleted one.
-    fn body(&self, at: usize, record: &RecordId) -> Body {
+    pub(crate) fn body(&self, at: usize, record: &RecordId) -> Body {
         let row = self.machines[at].disk.get(Column::Data, &record.encode()).unwrap();
         row.map_or(Body::Tombstone, |row| codec::decode_row_version(&row.into()).unwrap().body)
     }
@@ -235,10 +235,12 @@ fn trial(seed: u64, format: Format) -> Result<String, String> {
     let count = 2 + usize::try_from(seed % 3).unwrap();
     let mut world = World::new(seed, count, TOMBSTONE_RETENTION);
     for at in 0..count {
-        world.machines[at].newest_format = format;
         world.start_within(at, Duration::from_millis(500));
     }
     world.heal(Duration::from_secs(20))?;
+    if format != Format::NEWEST {
+        world.return_to_format(format)?;
+    }
     merge_by_field(world)
 }
 

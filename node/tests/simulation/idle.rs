@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kvs_core::{Command, Format, Key, RecordId, Timestamp, VersionId};
+use kvs_core::{Command, Key, RecordId, Timestamp, VersionId};
 use kvs_storage::{local::cluster, store::Store as _};
 use rand::RngExt as _;
 use uuid::Uuid;
@@ -122,24 +122,6 @@ fn a_power_cut_at_rest_takes_back_no_proof_even_if_the_clocks_go_back() {
             let row = world.write_new_value(at);
             let written = ledger::head(&*world.machines[at].disk, &row).unwrap().timestamp;
             world.expect(written > promised, "no write is dated before a proof")?;
-        }
-        Ok(String::new())
-    });
-}
-
-#[test]
-fn proofs_keep_advancing_beside_a_member_of_an_earlier_release() {
-    each_seed("idle-mixed", 2, |seed| {
-        let mut world = World::new(seed, 3, RETENTION);
-        world.machines[0].newest_format = Format::Three;
-        world.heal(20 * SECOND)?;
-        for _ in 0..5 {
-            world.run(PROOF_TIME);
-            let is_recent = world.members().all(|(_, node)| {
-                let published = node.peer_check().watermarks.replicated_up_to;
-                world.true_time().since(published.millis()) < PROOF_TIME / 2
-            });
-            world.expect(is_recent, "the published watermarks are recent")?;
         }
         Ok(String::new())
     });

@@ -18,6 +18,7 @@ mod disk;
 mod disk_faults;
 mod faults;
 mod fields;
+mod formats;
 mod idle;
 mod ledger;
 mod links;

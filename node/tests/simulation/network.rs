@@ -4,12 +4,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use kvs_core::Format;
 use kvs_core::NodeId;
 use kvs_core::engine::{Input, LogPosition, Phase, RequestId, needs_engine};
-use kvs_core::wire::{
-    Frame, Hello, PeerRequest, PeerResponse, PeerRoute, Refusal, SCAN_PROTOCOL, VersionBatch,
-};
+use kvs_core::wire::{Frame, PeerRequest, PeerResponse, PeerRoute, Refusal, VersionBatch};
 use kvs_storage::writer::LogPart;
 use rand::RngExt as _;
 
@@ -154,18 +151,12 @@ impl World {
         bytes: &[u8],
     ) {
         let Some(to) = self.find(from, to) else { return self.time_out(from, boot, request_id) };
-        let mut request = PeerRequest::decode(route, bytes).unwrap();
-        if let PeerRequest::Hello(hello) | PeerRequest::Join(hello) = &mut request {
-            withhold_scans(hello);
-        }
+        let request = PeerRequest::decode(route, bytes).unwrap();
         // A connection ends with the process that made it.
         let response = self.runs(from, boot).then(|| self.respond(from, to, request)).flatten();
         let is_lost = self.is_lost() || !self.connected(from, to);
         match response.filter(|_| !is_lost) {
-            Some(mut response) => {
-                if let PeerResponse::Hello(hello) = &mut response {
-                    withhold_scans(hello);
-                }
+            Some(response) => {
                 let bytes = response.encode();
                 self.count_sent((to, from), route.name(), bytes.len(), versions_in(&response));
                 let response = Ok(PeerResponse::decode(&bytes).unwrap());
@@ -179,8 +170,6 @@ impl World {
 
     fn respond(&mut self, from: usize, to: usize, request: PeerRequest) -> Option<PeerResponse> {
         let peer = self.id(from)?;
-        let can_scan = self.machines[to].newest_format == Format::NEWEST;
-        assert!(can_scan || request.route() != PeerRoute::Scan, "a scan of an earlier release");
         if self.machines[to].disk.is_withdrawn() {
             return Some(PeerResponse::Refused(Refusal::StoreFailed));
         }
@@ -270,9 +259,9 @@ impl World {
             versions: VersionBatch::pack(&versions),
             interval,
         };
-        let (peer, bytes) = (node.id, frame.encode_with_interval());
+        let (peer, bytes) = (node.id, frame.encode());
         self.count_sent((server, client), "stream", bytes.len(), Some(&frame.versions));
-        let frame = Box::new(Frame::decode_with_interval(&bytes).unwrap());
+        let frame = Box::new(Frame::decode(&bytes).unwrap());
         let stream = self.streams.get_mut(&key).unwrap();
         stream.position = reached;
         stream.heartbeat_at = self.now + HEARTBEAT;
@@ -381,13 +370,6 @@ impl World {
             self.note(at, "finds another process with its id");
         }
         self.machines[at].has_duplicate = has_duplicate;
-    }
-}
-
-/// Releases with an earlier format of versions cannot scan, so new nodes copy their data in the order of the digest tree.
-fn withhold_scans(hello: &mut Hello) {
-    if hello.newest_format < Format::NEWEST.number() {
-        hello.header.newest_protocol = SCAN_PROTOCOL - 1;
     }
 }
 

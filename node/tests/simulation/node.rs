@@ -15,7 +15,7 @@ use kvs_core::seen::Interval;
 use kvs_core::session::Holdings;
 use kvs_core::timekeeper::{self, Reading, SavedTime, Timekeeper};
 use kvs_core::wire::{EncodedVersion, LogPosition, PeerRequest};
-use kvs_core::{Format, NodeId, Timestamp, UnixMillis, VersionId};
+use kvs_core::{Command, Format, NodeId, Timestamp, UnixMillis, VersionId};
 use kvs_runtime::cluster::replication::{Commit, NodeHost, log_stream::read_log};
 use kvs_storage::{
     digest::{self, Digest},
@@ -29,6 +29,7 @@ use kvs_storage::{
 use uuid::Uuid;
 
 use crate::disk::Disk;
+use crate::ledger;
 use crate::world::Machine;
 
 const CLUSTER: Uuid = Uuid::from_u128(0xc1);
@@ -75,7 +76,10 @@ impl Inline {
         outcome.results
     }
 
-    pub(crate) fn write(&self, writes: Vec<Write>) -> Vec<WriteResult> {
+    pub(crate) fn write(&self, mut writes: Vec<Write>) -> Vec<WriteResult> {
+        if self.format() != Format::Four {
+            writes = writes.into_iter().map(|write| in_old_format(&self.store, write)).collect();
+        }
         let mut applier = self.applier.borrow_mut();
         let outcome = applier.apply(&*self.store, writes, &[], self.now(), Flush::Synced).unwrap();
         drop(applier);
@@ -180,7 +184,6 @@ pub(crate) struct Start {
     pub(crate) at: Duration,
     pub(crate) wall: UnixMillis,
     pub(crate) tombstone_retention: Duration,
-    pub(crate) newest_format: Format,
 }
 
 /// Writes the identity of a new node to an empty disk.
@@ -200,11 +203,17 @@ pub(crate) fn identity(disk: &Disk) -> NodeId {
     NodeId::new(row["node"].as_str().unwrap().parse().unwrap())
 }
 
-/// The format that a disk's versions are written in.
-pub(crate) fn format_of(disk: &Disk) -> Format {
-    let row = disk.get(Column::Local, rows::local::FORMAT).unwrap();
-    let number = row.and_then(|row| row.last().copied());
-    number.and_then(Format::of).unwrap_or(Format::ALL[0])
+/// Sets the format that a disk's versions are written in.
+pub(crate) fn set_format(disk: &Disk, format: Format) {
+    let (name, value) = local::format_row(format);
+    disk.write(&Batch::local(&name, &value), Flush::Synced).unwrap();
+}
+
+/// A write as release 0.5 makes it before format 4: it lists neither fields nor a lineage.
+fn in_old_format(disk: &Disk, Write { record, command }: Write) -> Write {
+    let command = if let Command::Edit(_, whole) = command { whole } else { Box::new(command) };
+    let current = ledger::head(disk, &record.encode()).map(|head| head.uuid);
+    Write { record, command: Command::Return(current, command) }
 }
 
 /// Replaces the random name that the log has got at this start.
@@ -219,9 +228,13 @@ impl Running {
     /// Starts a node with the data on the disk.
     pub(crate) fn start(machine: &Machine, start: Start) -> Self {
         let (disk, has_seeds) = (&machine.disk, !machine.seeds.is_empty());
-        let Start { boot, at, wall, tombstone_retention, newest_format } = start;
-        let mut state =
-            local::open_up_to(&**disk, Path::new("memory"), wall, newest_format).unwrap();
+        let Start { boot, at, wall, tombstone_retention } = start;
+        let kept = machine.keeps_format.then(|| local::backup::inspect(&**disk).unwrap().format);
+        let mut state = local::open(&**disk, Path::new("memory"), wall).unwrap();
+        if let Some(format) = kept {
+            state.format = format;
+            set_format(disk, format);
+        }
         rename_log_epoch(disk, &mut state.log_epochs, boot);
         let resumed = cluster::read(&**disk).unwrap();
         let digest = Arc::new(Digest::empty(DEPTH));
@@ -262,7 +275,7 @@ impl Running {
             tombstone_retention,
             bootstrap_revision_age: Duration::from_hours(1),
             bootstrap_rate: None,
-            newest_format,
+            newest_format: Format::NEWEST,
             site: machine.site_name(),
             links: machine.links.clone(),
         };
@@ -397,7 +410,6 @@ impl Running {
             node: self.id,
             coverage: Some(self.engine.coverage()),
             accepted: self.host.commit.accepted(),
-            format: self.format(),
             position: LocalPosition { log_epoch, sequence, expired },
             purge_horizon: self.peer_check().watermarks.purge_horizon,
         }

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use kvs_core::engine::{Cause, Input, Phase, StartOver};
 use kvs_core::wire::{PeerRequest, PeerResponse};
-use kvs_core::{Format, NodeId, Timestamp};
+use kvs_core::{NodeId, Timestamp};
 use kvs_storage::{
     local::{self, cluster, start_over},
     store::{Batch, Column, Flush, Read as _, Store as _, StoreError},
@@ -147,7 +147,7 @@ impl World {
             Ok::<(), StoreError>(())
         };
         start_over::carry_out(&*disk, keep).unwrap();
-        local::reset_if_scheduled(&*disk, Path::new("memory"), Format::NEWEST).unwrap();
+        local::reset_if_scheduled(&*disk, Path::new("memory")).unwrap();
         if local::identity(&*disk).unwrap().is_none() {
             if !self.ledger.has_write_in(&before) {
                 // All that clients wrote here was deleted and purged.

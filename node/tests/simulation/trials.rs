@@ -1,10 +1,9 @@
-//! Whole clusters: they form, survive faults and upgrades, and neither lose a write nor bring a delete
+//! Whole clusters: they form, survive faults, and neither lose a write nor bring a delete
 //! back.
 
 use std::time::Duration;
 
-use kvs_core::Format;
-use kvs_core::engine::{Input, Phase};
+use kvs_core::engine::Phase;
 use rand::RngExt as _;
 
 use crate::seeds::each_seed;
@@ -85,79 +84,5 @@ fn a_node_whose_seed_nodes_do_not_answer_founds_no_cluster() {
             Some(Phase::Uninitialized) => Ok(String::new()),
             phase => Err(format!("{phase:?}")),
         }
-    });
-}
-
-impl World {
-    /// Installs the newest release on a random machine, and requests the next format from a random node.
-    fn upgrade_one(&mut self) {
-        let at = self.rng.random_range(0..self.machines.len());
-        self.upgrade(at);
-        let from = self.rng.random_range(0..self.machines.len());
-        self.step(from, Input::UpgradeFormat);
-    }
-
-    fn upgrade(&mut self, at: usize) {
-        self.crash(at);
-        self.machines[at].newest_format = Format::NEWEST;
-        self.start_within(at, Duration::from_secs(1));
-    }
-
-    /// Forgets members whose node started over with another id.
-    fn forget_replaced_members(&mut self) {
-        let running = |machine: &crate::world::Machine| Some(machine.node.as_ref()?.id);
-        let running_ids: Vec<_> = self.machines.iter().filter_map(running).collect();
-        let now = self.clock(0);
-        let Some(node) = &self.machines[0].node else { return };
-        let members = node.engine.status(now).members;
-        let gone =
-            members.joined().map(|member| member.node).filter(|id| !running_ids.contains(id));
-        for id in gone.collect::<Vec<_>>() {
-            self.step(0, Input::Forget(id));
-        }
-    }
-
-    /// Requests the next format until all nodes write in it: some may be unreachable at first.
-    fn raises_format_within(&mut self, limit: Duration) -> bool {
-        let end = self.now + limit;
-        while self.now < end {
-            self.forget_replaced_members();
-            self.step(0, Input::UpgradeFormat);
-            self.run(Duration::from_secs(1));
-            if self.formats().iter().all(|format| *format == Some(Format::NEWEST)) {
-                return true;
-            }
-        }
-        false
-    }
-
-    fn formats(&self) -> Vec<Option<Format>> {
-        let running = |machine: &crate::world::Machine| Some(machine.node.as_ref()?.format());
-        self.machines.iter().map(running).collect()
-    }
-}
-
-#[test]
-fn a_cluster_is_upgraded_during_faults() {
-    each_seed("updated", 30, |seed| {
-        let mut world = World::new(seed, 3, TOMBSTONE_RETENTION);
-        for at in 0..3 {
-            world.machines[at].newest_format = Format::ALL[world.rng.random_range(0..3)];
-            world.start_within(at, Duration::from_secs(3));
-        }
-        for _ in 0..10 {
-            world.run_with_clients(Duration::from_secs(4), true);
-            world.upgrade_one();
-        }
-        for at in 0..3 {
-            if world.machines[at].newest_format != Format::NEWEST {
-                world.upgrade(at);
-            }
-        }
-        check(&mut world, Duration::from_mins(2))?;
-        if !world.raises_format_within(Duration::from_secs(30)) {
-            return Err(format!("{:?}\n{}", world.formats(), world.log.join("\n")));
-        }
-        Ok(format!("{} writes", world.ledger.len()))
     });
 }

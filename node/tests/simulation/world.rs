@@ -9,7 +9,7 @@ use std::time::Duration;
 use kvs_core::engine::{Effect, Input, Now, Phase, ReplicationStatus, Report, RequestId};
 use kvs_core::timekeeper::Reading;
 use kvs_core::wire::{PeerResponse, PeerRoute};
-use kvs_core::{Format, Key, NodeId, RecordId, SiteName, UnixMillis};
+use kvs_core::{Key, NodeId, RecordId, SiteName, UnixMillis};
 use kvs_storage::store::Store as _;
 use rand::rngs::StdRng;
 use rand::{Rng as _, RngExt as _, SeedableRng as _};
@@ -81,8 +81,8 @@ pub(crate) struct Machine {
     pub(crate) join_only: bool,
     /// As the node was last told.
     pub(crate) silent_seeds: Option<Vec<usize>>,
-    /// The newest format of versions that the installed release knows.
-    pub(crate) newest_format: Format,
+    /// Whether release 0.5 is installed, which goes on writing the format of its store.
+    pub(crate) keeps_format: bool,
     /// The nodes that the failure detector has reported as reachable.
     pub(crate) reachable: BTreeSet<NodeId>,
     pub(crate) unreachable_since: BTreeMap<NodeId, Duration>,
@@ -145,7 +145,7 @@ impl Machine {
             links: Vec::new(),
             join_only: false,
             silent_seeds: None,
-            newest_format: Format::NEWEST,
+            keeps_format: false,
             reachable: BTreeSet::new(),
             unreachable_since: BTreeMap::new(),
         }
@@ -237,18 +237,9 @@ impl World {
         self.correct_clock_that_looks_like_a_stop(at);
         let boot = self.rng.next_u64();
         let wall = self.wall(at);
-        // An earlier release refuses a disk in a newer format, and an administrator then installs
-        // the later one.
-        let machine = &mut self.machines[at];
-        machine.newest_format = machine.newest_format.max(node::format_of(&machine.disk));
-        let start = Start {
-            boot,
-            at: self.now,
-            wall,
-            tombstone_retention: self.tombstone_retention,
-            newest_format: machine.newest_format,
-        };
-        let node = Running::start(machine, start);
+        let start =
+            Start { boot, at: self.now, wall, tombstone_retention: self.tombstone_retention };
+        let node = Running::start(&self.machines[at], start);
         // A leave that was not recorded ends with its process.
         self.machines[at].is_leaving = node.engine.has_left();
         self.machines[at].is_retired = node.engine.has_left();
@@ -428,7 +419,7 @@ impl World {
             Effect::SendRequest { request_id, peer, request } => {
                 self.send_request(at, request_id, peer, &request);
             }
-            Effect::Follow { peer, position, .. } => self.follow(at, peer, position),
+            Effect::Follow { peer, position } => self.follow(at, peer, position),
             Effect::Unfollow { peer } => {
                 for server in 0..self.machines.len() {
                     if self.id(server) == Some(peer) {

@@ -18,7 +18,6 @@ use thiserror::Error;
 
 use super::request::rate_limit;
 use super::routes::consul::ConsulError;
-use crate::operations::deployment::holds::Held;
 use crate::operations::room::SMALL_RESPONSE;
 use crate::operations::{Denial, Error, NotForgotten};
 
@@ -136,10 +135,11 @@ fn operation_code(error: &Error) -> ErrorCode {
         Error::NoDeployment(_) => C::DeploymentAbsent,
         Error::Overtaken(_) => C::DeploymentOvertaken,
         Error::PrefixManaged(_) => C::PrefixManaged,
-        Error::NeedsUpgrade(_) => C::UpgradeNeeded,
+        Error::Held(_) => C::Held,
         Error::OwnedElsewhere(_) => C::Mirrored,
         Error::NotCopied(_) => C::NotCopied,
         Error::NotGranted(_) => C::NotInvited,
+        Error::EdgeTooOld => C::EdgeTooOld,
         Error::HubBusy => C::HubBusy,
         Error::Unpacking => C::BackupUnpacking,
         Error::NoBackup(_) => C::BackupAbsent,
@@ -315,28 +315,6 @@ impl Problem {
             headers.insert(ALLOW, allowed);
         }
         response
-    }
-}
-
-impl Held {
-    /// The problem document.
-    pub(super) fn view(&self) -> ProblemView {
-        let code = ErrorCode::Held;
-        ProblemView {
-            kind: code.kind().to_owned(),
-            title: code.title().to_owned(),
-            status: code.status(),
-            detail: self.reason.clone(),
-            request_id: None,
-            absence: None,
-            since: None,
-        }
-    }
-
-    /// Builds the response without a request ID. An operator of release 0.4 would write each new ID into its status,
-    /// and so retry at once.
-    pub(super) fn response(&self) -> Response<Body> {
-        response_with(&self.view())
     }
 }
 

@@ -180,7 +180,7 @@ pub(crate) async fn upgrade_format(node: &Node) -> Result<ClusterStatus, Error> 
 }
 
 async fn upgrade_standalone(database: &Database) -> Result<ClusterStatus, Error> {
-    let (node, newest) = (database.identity().node, database.newest_format());
+    let (node, newest) = (database.identity().node, Format::NEWEST);
     if database.writer().format() < newest {
         // A member may run without its cluster for a while.
         let members = stored_members(database.store())?;

@@ -1,10 +1,8 @@
 //! Encrypts cursors that name keys. Their plain text is that of `Cursor` in `records/page.rs`.
 //!
 //! A page can end at a key that the caller may not read, and base64 hides nothing. So callers who may not read every key
-//! get encrypted cursors. Earlier releases cannot read them: until the cluster was upgraded to format 3, a node of such a
-//! release may be asked for the next page, and cursors stay as they were.
+//! get encrypted cursors.
 
-use kvs_core::Format;
 use kvs_core::cursor_key::CursorKey;
 use kvs_storage::records::{BadCursor, Cursor};
 
@@ -19,8 +17,7 @@ pub(crate) struct CursorCipher {
 
 impl CursorCipher {
     pub(crate) fn of(context: &Context) -> Self {
-        let is_encrypted = !context.caller.is_unrestricted()
-            && context.database().writer().format() >= Format::Three;
+        let is_encrypted = !context.caller.is_unrestricted();
         Self { key: context.node.cursor_key(), is_encrypted }
     }
 

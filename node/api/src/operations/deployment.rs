@@ -23,7 +23,7 @@ use kvs_core::{
     Body, Command, Condition, ContentType, Expiry, Key, Prefix, RecordId, Right, UserId, Version,
 };
 use kvs_storage::records::View;
-use kvs_storage::records::deployments::{Provenance, StoredEntry};
+use kvs_storage::records::deployments::StoredEntry;
 use kvs_storage::writer::Write;
 use serde::Serialize;
 
@@ -95,15 +95,12 @@ fn delete_record(record: RecordId) -> Write {
 /// An entry with the rest of what clients see of a deployment.
 struct Shown {
     stored: StoredEntry,
-    provenance: Provenance,
     is_held: bool,
 }
 
 impl Shown {
     fn of(view: &View<'_>, prefix: &Key, stored: StoredEntry) -> Result<Self, Error> {
-        let id = &stored.entry.id;
-        let (provenance, is_held) = (view.provenance(prefix, id)?, view.is_held(prefix, id)?);
-        Ok(Self { stored, provenance, is_held })
+        Ok(Self { is_held: view.is_held(prefix, &stored.entry.id)?, stored })
     }
 
     async fn read(context: &Context, prefix: &Key, id: &str) -> Result<Self, Error> {
@@ -113,8 +110,7 @@ impl Shown {
 }
 
 fn describe(context: &Context, prefix: &Key, shown: Shown) -> Deployment {
-    let Shown { stored: StoredEntry { entry, node, at, intent, check, .. }, provenance, is_held } =
-        shown;
+    let Shown { stored: StoredEntry { entry, node, at, intent, check, .. }, is_held } = shown;
     let prefixes = context.database().deployments().read();
     let current = prefixes.get(prefix.as_str()).and_then(|deployed| deployed.current_id());
     Deployment {
@@ -143,8 +139,8 @@ fn describe(context: &Context, prefix: &Key, shown: Shown) -> Deployment {
             schemas: intent.schemas,
             stage: intent.stage,
             last_stage: intent.last_stage,
-            writer: provenance.writer,
-            reverses: provenance.reverses,
+            writer: intent.writer,
+            reverses: intent.reverses,
         }),
         held: is_held,
     }

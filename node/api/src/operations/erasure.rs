@@ -17,7 +17,7 @@ pub(crate) const RIGHTS: [Right; 3] = [Right::Read, Right::Delete, Right::Update
 const OUT_OF_REACH: [&str; 6] = [
     "backups, exports, disk snapshots, and the stores that nodes keep when they rejoin",
     "the histories of edges and hubs, which are stores of their own; erase the key on each of them",
-    "the histories on nodes of release 0.2 or earlier, unless they are upgraded within 90 days, and nodes that were removed",
+    "the histories on nodes that were removed",
     "other keys to which the value was copied or moved",
     "what clients have read, cached or written to files",
     "the free blocks of each disk; a running node normally rewrites its own files within a minute",

@@ -65,8 +65,9 @@ pub enum Error {
          `kvs deployment release` for it"
     )]
     PrefixManaged(String),
-    #[error("{0} need data format 4; run `kvs cluster upgrade` first")]
-    NeedsUpgrade(&'static str),
+    /// A hold keeps a value of the deployment out.
+    #[error("{0}")]
+    Held(String),
     #[error(transparent)]
     OwnedElsewhere(#[from] OwnedElsewhere),
     #[error(transparent)]
@@ -74,6 +75,14 @@ pub enum Error {
     /// An edge asks for more than its hub has given it.
     #[error("{0}")]
     NotGranted(String),
+    /// Its status must be 400. Edges of all releases show the text of that status and keep trying, whereas 403, 409 and 422
+    /// tell them that the hub has lost its data.
+    #[error(
+        "this edge runs a release before {oldest}, which the hub no longer serves; upgrade the edge to {oldest} or later, \
+         and it continues with its keys and pending writes",
+        oldest = kvs_core::release::OLDEST
+    )]
+    EdgeTooOld,
     #[error("this node is busy with the comparisons of other edges; try again in a moment")]
     HubBusy,
     #[error("the backup is being unpacked; try again in a moment")]

@@ -3,8 +3,7 @@
 use kvs_core::decide::Expiry;
 use kvs_core::timekeeper::Now;
 use kvs_core::{
-    Absence, Condition, Format, Key, RecordId, Right, UnixMillis, UserId, Version, VersionId,
-    consul,
+    Absence, Condition, Key, RecordId, Right, UnixMillis, UserId, Version, VersionId, consul,
 };
 use kvs_runtime::database::Database;
 use kvs_runtime::node::Node;
@@ -89,9 +88,6 @@ pub(crate) fn moment(
 ) -> Result<Moment, Error> {
     check_enabled(context)?;
     let database = context.database();
-    if database.writer().format() < Format::Four {
-        return Err(Error::NeedsUpgrade("reads of the past"));
-    }
     let now = database.times();
     let present = now.time.max(now.timestamp);
     if at > present {

@@ -4,9 +4,7 @@ use kvs_core::account::Name;
 use kvs_core::decide::{Condition, Expiry};
 use kvs_core::fields::{self, Edited, Field};
 use kvs_core::store_merge::access::reveals;
-use kvs_core::{
-    Absence, Body, Command, Format, GroupId, Key, Meta, RecordId, Right, UserId, Version,
-};
+use kvs_core::{Absence, Body, Command, GroupId, Key, Meta, RecordId, Right, UserId, Version};
 use kvs_runtime::node::accounts::find_group;
 use kvs_storage::caller::Caller;
 use kvs_storage::records::View;
@@ -131,15 +129,6 @@ pub(crate) async fn change(
     change: &MetadataChange,
     condition: &Condition,
 ) -> Result<KeyMetadata, Error> {
-    let format = context.database().writer().format();
-    if change.values.acks.is_some() && format < Format::Three {
-        let reason =
-            "acks: nodes of the previous release cannot read it; run `kvs cluster upgrade` first";
-        return Err(Error::Content(reason.to_owned()));
-    }
-    if change.values.sites.is_some() && format < Format::Four {
-        return Err(Error::NeedsUpgrade("`sites` in metadata"));
-    }
     let plan = || async {
         let before = read_as(context, &context.caller, key).await?;
         let update = if change.replaces { change.replace(&before) } else { change.patch(&before) };

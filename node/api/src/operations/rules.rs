@@ -2,7 +2,7 @@
 //! written.
 
 use kvs_core::rules::RuleKind;
-use kvs_core::{Body, Command, ContentType, Format, Prefix, Right, Value};
+use kvs_core::{Body, Command, ContentType, Prefix, Right, Value};
 use kvs_storage::records::View;
 use kvs_storage::store::StoreError;
 use serde::Serialize;
@@ -53,13 +53,6 @@ pub(crate) fn check_change(context: &Context, prefix: &Prefix) -> Result<(), Err
         Prefix::Under(key) => scopes::check_rights_on(caller, &[right], key)?,
         Prefix::Root if caller.is_unrestricted() => {}
         Prefix::Root => scopes::check_admin_right(caller, right)?,
-    }
-    check_format(context, "schemas and retention periods")
-}
-
-pub(crate) fn check_format(context: &Context, rules: &'static str) -> Result<(), Error> {
-    if context.database().writer().format() < Format::Four {
-        return Err(Error::NeedsUpgrade(rules));
     }
     Ok(())
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     AccountPath, AccountRecord, Generation, Group, KeyId, Name, Revocation, Revoked, SigningKey,
-    Token, TokenDetails, User,
+    Token, User,
 };
 use crate::clock::{Timestamp, UnixMillis};
 use crate::id::{GroupId, TokenId, UserId};
@@ -22,8 +22,6 @@ pub struct Directory {
     groups: BTreeMap<Name, Group>,
     members: BTreeSet<(UserId, GroupId)>,
     tokens: BTreeMap<TokenId, Token>,
-    /// Only for tokens that have any.
-    details: BTreeMap<TokenId, TokenDetails>,
     keys: BTreeMap<KeyId, (Timestamp, SigningKey)>,
     revoked: BTreeMap<Revoked, UnixMillis>,
 }
@@ -62,17 +60,6 @@ impl Directory {
         }
     }
 
-    /// Adds the further members of a token's record, after [`Self::put`].
-    pub fn put_token_details(&mut self, token: TokenId, details: TokenDetails) {
-        if details != TokenDetails::default() {
-            self.details.insert(token, details);
-        }
-    }
-
-    pub fn token_details(&self, token: TokenId) -> TokenDetails {
-        self.details.get(&token).cloned().unwrap_or_default()
-    }
-
     /// Removes a record that is now absent. A revocation stays: it is in the key, which a tombstone
     /// has too.
     pub fn remove(&mut self, path: &AccountPath) {
@@ -90,7 +77,6 @@ impl Directory {
             }
             AccountPath::Token(token) => {
                 self.tokens.remove(token);
-                self.details.remove(token);
             }
             AccountPath::SigningKey(kid) => {
                 self.keys.remove(kid);
@@ -107,7 +93,6 @@ impl Directory {
     /// Drops expired tokens, and revocations that no longer matter.
     pub fn purge_expired(&mut self, now: UnixMillis) {
         self.tokens.retain(|_, token| now < token.expires_at.millis());
-        self.details.retain(|token, _| self.tokens.contains_key(token));
         self.revoked.retain(|what, until| {
             Revocation { what: what.clone(), until: *until }.is_in_force(now)
         });
@@ -206,18 +191,18 @@ impl Directory {
 
     /// The tokens with a recorded use, valid or not, and its time.
     pub fn last_uses(&self) -> impl Iterator<Item = (&Token, UnixSeconds)> {
-        self.details.iter().filter_map(|(id, of)| self.tokens.get(id).zip(of.last_used))
+        self.tokens.values().filter_map(|token| Some((token, token.last_used?)))
     }
 
     /// The scopes that a request with this token has now.
     pub fn effective_scopes(&self, token: &Token, now: UnixMillis) -> ScopeSet {
-        let groups = self.token_details(token.id).groups.unwrap_or_default();
+        let groups = token.groups.as_deref().unwrap_or_default();
         let user = self.user_by_id(token.user, now).filter(|user| !user.disabled);
-        let held = user.map_or(ScopeSet::EMPTY, |user| self.rights_of(user, &groups).scopes);
+        let held = user.map_or(ScopeSet::EMPTY, |user| self.rights_of(user, groups).scopes);
         token.scopes.intersection(&held)
     }
 
-    /// The records of a user's tokens, also of earlier generations, which releases up to 0.4 accept.
+    /// The records of a user's tokens, also of earlier generations.
     pub fn token_records(&self, user: UserId) -> impl Iterator<Item = &Token> {
         self.tokens.values().filter(move |token| token.user == user)
     }
@@ -264,17 +249,6 @@ impl Directory {
         claims: &Claims,
         now: UnixMillis,
     ) -> Result<Rights, TokenError> {
-        self.rights_with_groups(kid, claims, &[], now)
-    }
-
-    /// As [`Self::rights`], for a token with the claim `groups`.
-    pub fn rights_with_groups(
-        &self,
-        kid: &KeyId,
-        claims: &Claims,
-        groups: &[GroupId],
-        now: UnixMillis,
-    ) -> Result<Rights, TokenError> {
         if self.is_token_revoked(claims.sub, claims.jti, now)
             || self.is_revoked(&Revoked::Key(kid.clone()), now)
         {
@@ -282,7 +256,7 @@ impl Directory {
         }
         let user = self.user_by_id(claims.sub, now).filter(|user| !user.disabled);
         let user = user.ok_or(TokenError::User)?;
-        let rights = self.rights_of(user, groups);
+        let rights = self.rights_of(user, claims.groups.as_deref().unwrap_or_default());
         Ok(Rights { scopes: claims.scopes.intersection(&rights.scopes), ..rights })
     }
 

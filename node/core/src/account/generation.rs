@@ -5,7 +5,7 @@
 //! token can create successors beyond a partition, after its revocation.
 //!
 //! A generation is stored as the revocation of an id that no token has, so every release keeps, merges and repeats it.
-//! Releases up to 0.4 do not enforce it, and issue only tokens of the first generation.
+//! The tokens that releases up to 0.4 have issued are of the first generation.
 
 use uuid::{Builder, Uuid, Version};
 

@@ -61,40 +61,12 @@ pub struct Token {
     pub issued_at: UnixSeconds,
     /// The record expires at the same time.
     pub expires_at: UnixSeconds,
-}
-
-/// The further members of a token's record. Releases up to 0.4 ignore them.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TokenDetails {
     /// The claim `groups`, for lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub groups: Option<Vec<GroupId>>,
     /// Up to a day before the true last use. Only some tokens have it, and not every node records it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_used: Option<UnixSeconds>,
-}
-
-impl TokenDetails {
-    /// Reads them from the body of a token's record.
-    pub fn decode(key: &Key, body: &[u8]) -> Result<Self, AccountRecordError> {
-        read(key, body)
-    }
-
-    /// As [`encode`], for the record of `token` with these members.
-    pub fn encode(&self, token: &Token) -> Result<(Key, Vec<u8>), AccountRecordError> {
-        #[derive(Serialize)]
-        struct Whole<'a> {
-            #[serde(flatten)]
-            token: &'a Token,
-            #[serde(flatten)]
-            details: &'a TokenDetails,
-        }
-        let key = AccountPath::Token(token.id).key()?;
-        match write(&Whole { token, details: self }) {
-            Ok(body) => Ok((key, body)),
-            Err(source) => Err(AccountRecordError::Json { key, source }),
-        }
-    }
 }
 
 /// An Ed25519 key that signs tokens.

@@ -52,6 +52,8 @@ fn token_record() -> Token {
         kid: kid("k1"),
         issued_at: UnixSeconds(10),
         expires_at: UnixSeconds(20),
+        groups: None,
+        last_used: None,
     }
 }
 
@@ -64,6 +66,7 @@ fn claims(sub: u128, jti: u128, scopes: &[&str]) -> Claims {
         iat: UnixSeconds(1),
         exp: UnixSeconds(2_000),
         jti: TokenId::new(Uuid::from_u128(jti)),
+        groups: None,
     }
 }
 

@@ -23,7 +23,6 @@ fn context(now: u64) -> WriteContext<'static> {
         origin,
         purge_horizon: Timestamp::MIN,
         known: &NOTHING,
-        format: Format::NEWEST,
     }
 }
 

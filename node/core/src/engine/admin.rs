@@ -1,14 +1,11 @@
-//! What administrators ask for: to forget a member, to leave the cluster, to upgrade the format.
+//! What administrators ask for: to forget a member, and to leave the cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::time::Duration;
 
-use super::{
-    Effect, Engine, ForgetError, Host, LocalStateUpdate, Now, Peer, RETRY, RequestId, UpgradeError,
-};
+use super::{Effect, Engine, ForgetError, Host, LocalStateUpdate, Now, Peer, RETRY, RequestId};
 use crate::clock::Timestamp;
-use crate::format::Format;
 use crate::id::NodeId;
 use crate::members::{Handover, Member, MemberState};
 use crate::reconciliation::IN_FLIGHT;
@@ -343,68 +340,6 @@ impl Engine {
         if is_last || leave.notices.as_ref().is_some_and(known) {
             leave.is_finished = true;
             self.effects.push(Effect::Left);
-        }
-    }
-
-    /// Makes the cluster write in the newest format that every member reads. If there is no later
-    /// format, writes the present one again for members that are behind: they may come from a
-    /// cluster that was founded apart.
-    pub(super) fn upgrade_format<H: Host>(
-        &mut self,
-        now: Now,
-        host: &mut H,
-    ) -> Result<(), H::Error> {
-        let present = host.format();
-        let is_later = |format: &Format| present < *format && *format <= self.config.newest_format;
-        let later = Format::ALL.into_iter().filter(is_later);
-        let newest = later.clone().rfind(|format| self.check_upgrade(*format, now).is_ok());
-        // If members read none of them, the refusal is about the next one.
-        let next = newest.or_else(|| later.min());
-        let wanted = next.or_else(|| self.is_ahead_of_a_member(present).then_some(present));
-        let upgraded = match wanted {
-            None => Ok(present),
-            Some(format) => self.check_upgrade(format, now).map(|()| format),
-        };
-        if wanted.is_some()
-            && let Ok(format) = upgraded
-        {
-            host.raise_format(format)?;
-        }
-        self.effects.push(Effect::UpgradeResult(upgraded));
-        Ok(())
-    }
-
-    fn is_ahead_of_a_member(&self, present: Format) -> bool {
-        let hellos = self.peers.values().filter_map(|peer| peer.hello.as_ref());
-        let mut formats = hellos.filter(|hello| hello.phase.has_data()).map(|hello| hello.format);
-        formats.any(|format| format < present.number())
-    }
-
-    fn check_upgrade(&self, next: Format, now: Now) -> Result<(), UpgradeError> {
-        let me = self.config.node;
-        if !self.members.is_joined(me) || self.leaving.is_some() {
-            return Err(UpgradeError::NotAMember);
-        }
-        let mut others = self.members.joined().filter(|member| member.node != me);
-        others.try_for_each(|member| self.check_member_format(member, next, now))
-    }
-
-    fn check_member_format(
-        &self,
-        member: &Member,
-        next: Format,
-        now: Now,
-    ) -> Result<(), UpgradeError> {
-        let met = self.peers.get(&member.node).filter(|peer| peer.reachable);
-        let hello = met.and_then(|peer| peer.hello.as_ref());
-        let record = self.members.node(member.node).filter(|_| self.is_remote(member.node));
-        // The record of a member that is away may be older than a return to the previous release.
-        let record = record.filter(|_| self.is_reachable(member.node, now));
-        let newest = hello.map(|hello| hello.newest_format);
-        match newest.or(record.map(|record| record.newest_format)) {
-            None => Err(UpgradeError::Unreachable(member.name.clone())),
-            Some(newest) if newest >= next.number() => Ok(()),
-            Some(newest) => Err(UpgradeError::Older { name: member.name.clone(), newest }),
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::key::RecordId;
 use crate::members::{Member, MemberState};
 use crate::version::Version;
 use crate::watermarks::Watermarks;
-use crate::wire::{Admission, Hello, PeerResponse, Refusal, SCAN_PROTOCOL, VersionBatch};
+use crate::wire::{Admission, Hello, PeerResponse, Refusal, VersionBatch};
 
 #[derive(Debug, Default)]
 pub(super) struct Bootstrap {
@@ -151,13 +151,11 @@ impl Engine {
             self.stage.request_next_at(now.uptime + RETRY);
             return Ok(());
         };
-        let scans = self.peers_in(can_scan).contains(&peer);
         let Stage::Bootstrap(bootstrap, _) = &mut self.stage else { return Ok(()) };
         bootstrap.no_source_since = None;
         let progress =
             bootstrap.unwritten_page.as_ref().map_or(&bootstrap.progress, |page| &page.progress);
         let request = progress.request(
-            scans,
             self.tracker.watermarks(host.clock()),
             now.safe.before(self.config.bootstrap_revision_age),
         );
@@ -166,14 +164,12 @@ impl Engine {
         Ok(())
     }
 
-    /// A member that serves, if possible one that can scan; if there is none, one that has data. Nodes of another store
-    /// may be reachable too.
+    /// A member that serves; if there is none, one that has data. Nodes of another store may be reachable too.
     fn choose_bootstrap_source(&self, random: u64) -> Option<NodeId> {
         let among = |condition: fn(&Hello) -> bool| {
             self.choose_source(|hello| self.is_of_joined_cluster(hello) && condition(hello), random)
         };
-        among(|hello| hello.phase == Phase::Serving && can_scan(hello))
-            .or_else(|| among(|hello| hello.phase == Phase::Serving))
+        among(|hello| hello.phase == Phase::Serving)
             .or_else(|| among(|hello| hello.phase.has_data()))
     }
 
@@ -415,8 +411,4 @@ impl Engine {
         let errors: Option<Vec<_>> = sources.map(|peer| peer.failures.error()).collect();
         errors?.pop().cloned().map(Stall::Failing)
     }
-}
-
-const fn can_scan(hello: &Hello) -> bool {
-    hello.header.newest_protocol >= SCAN_PROTOCOL
 }

@@ -1,8 +1,8 @@
 //! How much of its cluster's data a new node has copied, and which page it asks for next.
 //!
 //! It copies in the order of the keys: the source then reads its files from front to back, and the node's own need
-//! hardly any compaction. Members of the first release send only in the order of the digest tree. Each order has its own
-//! position, and the copy is complete when either reaches the end.
+//! hardly any compaction. If writes outrun that scan, it changes to the order of the digest tree. Each order has its
+//! own position, and the copy is complete when either reaches the end.
 
 use serde::{Deserialize, Serialize};
 
@@ -59,14 +59,13 @@ impl BootstrapProgress {
         self.admissions.is_empty() || members.any(|member| theirs.members.contains(&member))
     }
 
-    /// The request for the next page from a source that supports scans, or does not.
+    /// The request for the next page.
     pub(super) fn request(
         &self,
-        can_scan: bool,
         watermarks: Watermarks,
         revisions_since: UnixMillis,
     ) -> PeerRequest {
-        if can_scan && !self.scan.as_ref().is_some_and(Scan::is_outrun) {
+        if !self.scan.as_ref().is_some_and(Scan::is_outrun) {
             let record = self.scan.as_ref().map_or_default(|scan| scan.next.clone());
             return PeerRequest::Scan(watermarks, ScanStart { record, revisions_since });
         }
@@ -123,8 +122,8 @@ mod tests {
     }
 
     /// Where the next request starts: at a record, or at a position of the tree.
-    fn start(progress: &BootstrapProgress, can_scan: bool) -> Result<Vec<u8>, u64> {
-        match progress.request(can_scan, [0; 32].into(), UnixMillis(0)) {
+    fn start(progress: &BootstrapProgress) -> Result<Vec<u8>, u64> {
+        match progress.request([0; 32].into(), UnixMillis(0)) {
             PeerRequest::Scan(_, from) => Ok(from.record),
             PeerRequest::FetchAll(_, from) => Err(from.position.0),
             request => panic!("{request:?}"),
@@ -134,12 +133,15 @@ mod tests {
     #[test]
     fn each_order_goes_on_from_its_own_position_also_after_a_restart() {
         let mut progress = BootstrapProgress::default();
-        assert_eq!((start(&progress, true), start(&progress, false)), (Ok(Vec::new()), Err(0)));
+        let restarted = |progress: &BootstrapProgress| {
+            serde_json::from_str(&serde_json::to_string(progress).unwrap()).unwrap()
+        };
+        assert_eq!(start(&progress), Ok(Vec::new()));
         scanned(&mut progress, b"m", 10, Some(100));
-        assert_eq!(start(&progress, false), Err(0));
+        assert_eq!(start(&restarted(&progress)), Ok(b"m".to_vec()));
+        scanned(&mut progress, b"z", 200, Some(100));
         progress.advance(NextPage::InTree(TreePosition(7)), 10);
-        let saved = serde_json::from_str(&serde_json::to_string(&progress).unwrap()).unwrap();
-        assert_eq!((start(&saved, true), start(&saved, false)), (Ok(b"m".to_vec()), Err(7)));
+        assert_eq!(start(&restarted(&progress)), Err(7));
     }
 
     #[test]
@@ -163,8 +165,8 @@ mod tests {
         let mut progress = BootstrapProgress::default();
         scanned(&mut progress, b"events/1", 100, Some(100));
         scanned(&mut progress, b"events/2", 100, Some(300));
-        assert!(start(&progress, true).is_ok());
+        assert!(start(&progress).is_ok());
         scanned(&mut progress, b"events/3", 1, Some(400));
-        assert_eq!(start(&progress, true), Err(0));
+        assert_eq!(start(&progress), Err(0));
     }
 }

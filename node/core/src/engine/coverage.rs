@@ -26,9 +26,6 @@ pub struct Coverage {
     pub forgotten: Arc<[NodeId]>,
     /// When the oldest of them first started. From then on, it may have admitted nodes that no other member has heard of.
     pub forgotten_since: Option<UnixMillis>,
-    /// Peers of earlier releases, which do not report what they have seen. What arrived from them
-    /// is unknown.
-    pub predating_seen: Arc<[NodeId]>,
     /// The other members, without this node and without those that are known to have no data yet.
     pub others_with_data: Arc<[NodeId]>,
     /// Those of them that are at this node's site.
@@ -168,7 +165,6 @@ impl Engine {
             peer.can_replicate() && peer.has_data() && !peer.is_leaving() && !is_impaired(peer)
         };
         coverage.awaits_seen = peers.values().filter(is_source).any(Peer::is_seen_due);
-        replace(&mut coverage.predating_seen, ids(peers, Peer::predates_seen));
         let others = self.members.joined().map(|member| member.node).filter(|node| *node != me);
         let has_data = |node: &NodeId| !peers.get(node).is_some_and(Peer::is_known_empty);
         replace(&mut coverage.others_with_data, others.filter(has_data));
@@ -176,8 +172,7 @@ impl Engine {
             &mut coverage.site_members,
             coverage.others_with_data.iter().copied().filter(is_local),
         );
-        let confirms =
-            |peer: &Peer| peer.can_replicate() && peer.has_data() && peer.supports_seen();
+        let confirms = |peer: &Peer| peer.can_replicate() && peer.has_data();
         let confirming = ids(peers, confirms).filter(|node| members.is_joined(*node));
         replace(&mut coverage.confirming, confirming.filter(is_local));
     }
@@ -220,9 +215,7 @@ impl Coverage {
     /// Whether everything that `node` accepted up to `timestamp` and a client was shown is here. What the only member
     /// lacks of a forgotten one will never arrive, so it counts as covered.
     pub fn covers(&self, node: NodeTag, timestamp: Timestamp) -> bool {
-        self.seen.covers(node, timestamp)
-            || has_tag(&self.predating_seen, node)
-            || self.is_only_member && has_tag(&self.forgotten, node)
+        self.seen.covers(node, timestamp) || self.is_only_member && has_tag(&self.forgotten, node)
     }
 
     /// As [`Self::covers`], but without writes and checkpoints that may be lost with a member that was given up.

@@ -30,8 +30,7 @@ impl Engine {
                 let applied = self.log_positions.get(id).copied().unwrap_or_default();
                 // Earlier writes of a far gateway have come through other gateways, or come with the first sync.
                 let position = if peer.link.is_some() { LogPosition::END } else { applied };
-                let with_intervals = peer.supports_seen();
-                self.effects.push(Effect::Follow { peer: *id, position, with_intervals });
+                self.effects.push(Effect::Follow { peer: *id, position });
             }
         }
     }

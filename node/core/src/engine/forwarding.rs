@@ -21,7 +21,7 @@ use super::{Effect, Engine, Host, Now, Peer};
 use crate::id::{NodeId, NodeTag};
 use crate::site::SiteName;
 use crate::wire::{
-    Forwarded, ForwardedWrites, Frame, GatewayReport, Heartbeat, Presence, VersionBatch, older,
+    Forwarded, ForwardedWrites, Frame, GatewayReport, Heartbeat, Presence, VersionBatch,
 };
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
@@ -161,11 +161,8 @@ impl Engine {
         Ok(())
     }
 
-    fn handle_gateway_report(&mut self, from: NodeId, mut report: GatewayReport, now: Now) {
+    fn handle_gateway_report(&mut self, from: NodeId, report: GatewayReport, now: Now) {
         let Some(peer) = self.peers.get_mut(&from) else { return };
-        if !peer.supports_health() {
-            report.links.iter_mut().for_each(older::decode);
-        }
         for beat in report.heartbeats.iter().filter(|beat| beat.origin != self.config.node) {
             if !self.coverage.seen.covers(NodeTag::of(beat.origin), beat.last_write) {
                 peer.wants_seen = true;
@@ -206,9 +203,8 @@ impl Engine {
         let process_of = |arrival: &Arrival| {
             self.peers.get(&arrival.sender)?.processes(now).find(|one| one.node == arrival.origin)
         };
-        let is_receiver = |peer: &Peer| peer.takes_forwarded() && peer.supports_presence();
         let mut effects = Vec::new();
-        for (id, peer) in self.peers.iter().filter(|(_, peer)| is_receiver(peer)) {
+        for (id, peer) in self.peers.iter().filter(|(_, peer)| peer.takes_forwarded()) {
             let forwarded = arrivals.iter().filter(|arrival| self.forwards(**arrival, peer, now));
             let processes = forwarded.filter_map(process_of).collect();
             let presence = Presence { processes, claims: claims.clone() };
@@ -229,10 +225,7 @@ impl Engine {
         let forwarded = arrivals.iter().filter(|arrival| self.forwards(**arrival, peer, now));
         let heartbeats = forwarded.map(heartbeat).collect();
         let Some(link) = &peer.link else {
-            let mut links = self.sites.reported.clone();
-            if !peer.supports_health() {
-                links.iter_mut().for_each(older::encode);
-            }
+            let links = self.sites.reported.clone();
             let refused_by = self.sites.refused_by.keys().cloned().collect();
             return GatewayReport { heartbeats, links, refused_by, ..GatewayReport::default() };
         };

@@ -30,16 +30,20 @@ use crate::id::NodeId;
 use crate::members::ClusterRelation;
 use crate::watermarks::{Staleness, Watermarks};
 use crate::wire::{
-    Hello, HelloHeader, KEEPING_PROTOCOL, OLDEST_PROTOCOL, PROTOCOL, PeerRequest, PeerResponse,
-    Refusal,
+    Hello, HelloHeader, OLDEST_PROTOCOL, PROTOCOL, PeerRequest, PeerResponse, Refusal,
 };
+
+/// A node of a release before 0.5 learns the upgrade step only from the response to a hello of its own. It postpones
+/// that hello by 2 s whenever it gets one, so this node waits longer.
+const OLD_PEER_PAUSE: Duration = Duration::from_secs(4);
 
 impl Engine {
     pub(super) fn reachable(&mut self, id: NodeId, now: Now) {
         let peer = self.peers.entry(id).or_default();
         if !peer.reachable {
             peer.reachable = true;
-            peer.next_hello_at = now.uptime;
+            peer.next_hello_at =
+                now.uptime + if peer.is_too_old { OLD_PEER_PAUSE } else { Duration::ZERO };
         }
     }
 
@@ -66,8 +70,7 @@ impl Engine {
 
     /// Sends a hello to every reachable peer that has not met this node, or knows its previous phase.
     pub(super) fn send_hellos<H: Host>(&mut self, now: Now, host: &H) {
-        let is_due = |id, peer: &Peer| peer.is_hello_due(now.uptime) && self.may_greet(id, peer);
-        let due = self.peers.iter().filter(|(id, peer)| is_due(**id, peer));
+        let due = self.peers.iter().filter(|(_, peer)| peer.is_hello_due(now.uptime));
         let due: Vec<NodeId> = due.map(|(id, _)| *id).collect();
         let is_handing_over = self.leaving.is_some() && !self.has_left();
         for id in due {
@@ -81,13 +84,6 @@ impl Engine {
                     is_handing_over || self.disk_fault.or(peer.disk_fault()).is_some();
             }
         }
-    }
-
-    /// A node of an earlier release may erase its store when it gets the hello of another one. So unless it is known to be
-    /// of this store, it has to send the first hello, which it does to every node that it reaches.
-    fn may_greet(&self, id: NodeId, peer: &Peer) -> bool {
-        let is_known = peer.was_accepted || self.members.get(id).is_some();
-        !peer.is_of_earlier_release || is_known || !self.has_data()
     }
 
     /// A node that has left introduces itself as an empty one: no peer may take its old list of members for a cluster.
@@ -215,7 +211,6 @@ impl Engine {
             peer.next_sync_at = now.uptime + if first { Duration::ZERO } else { RETRY };
         }
         peer.record_clock(hello.wall, now);
-        peer.protocol = Some(hello.header.newest_protocol);
         peer.refusal.clone_from(&refusal);
         if refusal.is_none() {
             let watermarks = hello.watermarks;
@@ -354,14 +349,9 @@ impl Engine {
             // The founder of a cluster must know every candidate.
             self.reachable(id, now);
         }
-        let keeps_its_store = hello.header.newest_protocol >= KEEPING_PROTOCOL;
         let refusal = self.handle_hello(hello, now, host)?;
         self.set_refusal(id, refusal.clone(), RefusedBy::ThisNode);
         Ok(match refusal {
-            // See `may_greet`. Earlier releases do not know this refusal either.
-            Some(refusal @ Refusal::FoundedApart) if !keeps_its_store => {
-                PeerResponse::Refused(Refusal::Unreadable(refusal.to_string()))
-            }
             Some(
                 refusal @ (Refusal::OtherCluster(_)
                 | Refusal::Protocol { .. }
@@ -375,6 +365,10 @@ impl Engine {
     fn set_refusal(&mut self, id: NodeId, refusal: Option<Refusal>, by: RefusedBy) {
         if let Some(peer) = self.peers.get_mut(&id) {
             peer.refusal.clone_from(&refusal);
+            peer.is_too_old = refusal.as_ref().is_some_and(Refusal::is_for_old_release);
+            if peer.is_too_old {
+                peer.next_hello_at = self.last_step_at + OLD_PEER_PAUSE;
+            }
         }
         // A node that starts over has reported why.
         if let Some(refusal) = refusal.filter(|_| !self.stopped) {

@@ -25,8 +25,7 @@ impl Engine {
             let forwarded = faults.iter().filter(|(way, _)| self.forwards(*way, peer, now));
             forwarded.map(|(_, health)| health).chain(&own).cloned().collect()
         };
-        let receivers =
-            self.peers.iter().filter(|(_, peer)| peer.takes_forwarded() && peer.supports_health());
+        let receivers = self.peers.iter().filter(|(_, peer)| peer.takes_forwarded());
         for (id, list) in receivers.map(|(id, peer)| (*id, list_for(peer))).collect::<Vec<_>>() {
             let Some(peer) = self.peers.get_mut(&id) else { continue };
             if std::mem::replace(&mut peer.was_sent_health, !list.is_empty()) || !list.is_empty() {

@@ -59,7 +59,7 @@ pub(super) struct RunningSync {
     clock: Timestamp,
     /// The peer's run that the sync began with.
     run: RunId,
-    /// What the peer had seen when the comparison began. Nothing from peers of earlier releases.
+    /// What the peer had seen when the comparison began.
     seen: Option<Box<Seen>>,
     /// What it had proof of at that time.
     proofs: Proofs,
@@ -306,9 +306,7 @@ impl Engine {
                 self.accept_peer_watermarks(sync.peer, watermarks, now, host)?;
                 host.advance_clock(watermarks.clock).map_err(SyncError::Store)?;
                 sync.clock = watermarks.clock;
-                if self.peers.get(&sync.peer).is_some_and(Peer::supports_seen) {
-                    sync.steps.push_back(SyncStep::Seen);
-                }
+                sync.steps.push_back(SyncStep::Seen);
             }
             (PendingStep::Seen, PeerResponse::Seen(seen)) => sync.seen = Some(seen),
             (PendingStep::Seen, PeerResponse::Proofs(seen, proofs)) => {
@@ -373,9 +371,7 @@ impl Engine {
                 let watermarks = Watermarks { clock: sync.clock, ..watermarks };
                 (PeerRequest::Begin(watermarks), PendingStep::Begin)
             }
-            Some(SyncStep::Seen)
-                if peer.is_some_and(Peer::supports_sites) && self.members.has_several_sites() =>
-            {
+            Some(SyncStep::Seen) if self.members.has_several_sites() => {
                 (PeerRequest::Proofs(watermarks), PendingStep::Seen)
             }
             Some(SyncStep::Seen) => (PeerRequest::Seen(watermarks), PendingStep::Seen),

@@ -88,9 +88,6 @@ pub enum Input {
     Tick,
     Reachable(NodeId),
     Unreachable(NodeId),
-    /// A peer's protocol is older than [`KEEPING_PROTOCOL`](crate::wire::KEEPING_PROTOCOL). Precedes
-    /// [`Input::Reachable`].
-    EarlierRelease(NodeId),
     /// The site with which a peer introduces itself. Precedes [`Input::Reachable`].
     SiteOf(NodeId, Option<SiteName>),
     /// The peer is at the address of a seed.
@@ -217,8 +214,6 @@ pub enum Effect {
     Follow {
         peer: NodeId,
         position: LogPosition,
-        /// Whether the peer can send intervals with its frames ([`Frame::interval`]).
-        with_intervals: bool,
     },
     Unfollow {
         peer: NodeId,
@@ -381,10 +376,8 @@ pub trait Host: Replica {
         nodes: &[NodeRecord],
     ) -> Result<(), Self::Error>;
 
-    /// Writes the record that this node has left, in the same way. By default it omits the handover, as release 0.3 did.
-    fn write_departure(&mut self, member: &Member, _handover: Handover) -> Result<(), Self::Error> {
-        self.write_members(std::slice::from_ref(member), &[])
-    }
+    /// Writes the record that this node has left, in the same way.
+    fn write_departure(&mut self, member: &Member, handover: Handover) -> Result<(), Self::Error>;
 
     /// Writes `seen` as the [receipt](Member::receipt) of each member, in the same way.
     fn write_receipts(&mut self, members: &[Member], seen: &Seen) -> Result<(), Self::Error>;
@@ -396,7 +389,8 @@ pub trait Host: Replica {
     fn raise_format(&mut self, format: Format) -> Result<(), Self::Error>;
 
     /// Makes the store part of the cluster: as its first member, or as one that `admission` took
-    /// in. An empty store then writes in `format`; a store with data keeps its own.
+    /// in. An empty store then writes in `format`, but in none before [`Format::OLDEST_WRITTEN`]; a store with data
+    /// keeps its own.
     fn initialize(
         &mut self,
         admission: Option<&Admission>,

@@ -11,8 +11,9 @@ use crate::members::{ClusterRelation, Member, MemberState, MembershipSummary};
 use crate::site::SiteName;
 use crate::version::{Body, Version};
 use crate::watermarks::Staleness;
-use crate::wire::older::REJOIN;
 use crate::wire::{Hello, LinkState, Refusal};
+
+const REJOIN: &str = "run `kvs cluster rejoin`";
 
 impl Engine {
     /// Why two gateways with data must not replicate. Both decide from the same facts.

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use super::peer::Path;
-use super::{DiskFault, Effect, Engine, Now, Peer, Phase, RETRY, Report};
+use super::{DiskFault, Effect, Engine, Now, Phase, RETRY, Report};
 use crate::id::NodeId;
 use crate::site::SiteName;
 use crate::wire::{Hello, LinkReport, LinkState, Presence};
@@ -197,12 +197,7 @@ impl Engine {
             |other: &LinkReport| other.far_end().is_some_and(|(site, _)| *site == link.site);
         let is_second = link.address.is_some() && self.site_links(now).iter().any(is_to_site);
         let is_unwanted = is_second || self.is_withdrawn();
-        // Release 0.2 does not introduce itself with its site, and goes on replicating directly.
-        let stays_direct =
-            |peer: &Peer| peer.path == Path::Direct && peer.reachable && peer.site.is_none();
-        if !self.peers.get(&id).is_some_and(stays_direct) {
-            self.note_other_site(&link.site, now);
-        }
+        self.note_other_site(&link.site, now);
         let peer = self.peers.entry(id).or_default();
         if peer.path == Path::Direct && peer.reachable {
             self.effects.push(Effect::CloseLink(id));

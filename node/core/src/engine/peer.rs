@@ -13,10 +13,7 @@ use crate::clock::Timestamp;
 use crate::engine::RequestId;
 use crate::engine::status::LogStream;
 use crate::site::SiteName;
-use crate::wire::{
-    GatewayReport, HEALTH_PROTOCOL, Health, Hello, PRESENCE_PROTOCOL, Process, REST_PROTOCOL,
-    Refusal, SEEN_PROTOCOL, SITES_PROTOCOL,
-};
+use crate::wire::{GatewayReport, Health, Hello, Process, Refusal};
 
 /// How long a followed log may be silent before it counts as interrupted. Peers send a frame every
 /// second at least, and a dead connection takes longer to fail.
@@ -47,8 +44,8 @@ pub(super) struct Peer {
     pub(super) hello_request: Option<RequestId>,
     /// Its last hello, while it is refused because its store was founded apart.
     pub(super) of_other_store: Option<Hello>,
-    /// It would give up its own store for a larger one that was founded apart.
-    pub(super) is_of_earlier_release: bool,
+    /// It ran a release before 0.5 at the last handshake.
+    pub(super) is_too_old: bool,
     pub(super) is_seed: bool,
     /// A handshake with it has succeeded.
     pub(super) was_accepted: bool,
@@ -79,8 +76,6 @@ pub(super) struct Peer {
     pub(super) wants_seen: bool,
     /// The same for the proofs of a gateway, although nothing is known to be missing.
     pub(super) wants_proofs: bool,
-    /// The newest protocol that it supports, by its last hello.
-    pub(super) protocol: Option<u16>,
     /// The last position of its log.
     pub(super) log_end: u64,
     /// Of versions in its log that have not arrived: a lower bound.
@@ -145,14 +140,9 @@ impl Peer {
         self.reachable && self.hello.is_some() && self.refusal.is_none()
     }
 
-    /// Whether the peer reports what it has seen.
-    pub(super) fn supports_seen(&self) -> bool {
-        self.protocol.is_some_and(|newest| newest >= SEEN_PROTOCOL)
-    }
-
     /// Whether this node needs what the peer has seen, and can get it.
     pub(super) fn is_seen_due(&self) -> bool {
-        self.wants_seen && self.supports_seen()
+        self.wants_seen && self.was_accepted
     }
 
     /// Whether this node is to start a sync that fetches everything.
@@ -160,24 +150,8 @@ impl Peer {
         self.is_seen_due() || self.wants_proofs
     }
 
-    pub(super) fn supports_sites(&self) -> bool {
-        self.protocol.is_some_and(|newest| newest >= SITES_PROTOCOL)
-    }
-
-    pub(super) fn supports_presence(&self) -> bool {
-        self.protocol.is_some_and(|newest| newest >= PRESENCE_PROTOCOL)
-    }
-
-    pub(super) fn supports_health(&self) -> bool {
-        self.protocol.is_some_and(|newest| newest >= HEALTH_PROTOCOL)
-    }
-
-    pub(super) fn supports_rest(&self) -> bool {
-        self.protocol.is_some_and(|newest| newest >= REST_PROTOCOL)
-    }
-
     pub(super) fn takes_forwarded(&self) -> bool {
-        self.can_replicate() && self.has_data() && self.supports_sites()
+        self.can_replicate() && self.has_data()
     }
 
     /// Its last report, while that is recent. On a link, the next one may wait behind a large value, and the transport
@@ -186,11 +160,6 @@ impl Peer {
         let (report, at) = self.last_report.as_ref()?;
         (self.stream == LogStream::Open && (self.link.is_some() || now < *at + SILENT))
             .then_some(report)
-    }
-
-    /// Whether the peer is known to run an earlier release, which does not report what it has seen.
-    pub(super) fn predates_seen(&self) -> bool {
-        self.protocol.is_some() && !self.supports_seen()
     }
 
     pub(super) fn is_log_arriving(&self, now: Duration) -> bool {

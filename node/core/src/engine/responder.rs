@@ -39,7 +39,7 @@ impl Engine {
         let is_over_link = peer.is_some_and(|peer| peer.path == Path::Link);
         let link = self.link_with(id);
         let is_refused = link.is_some_and(|link| link.refusal.is_some());
-        let response = match request {
+        let mut response = match request {
             _ if is_over_link && link.is_none() => {
                 let is_separate = peer.is_some_and(|peer| self.is_at_other_site(peer));
                 let site = self.site().filter(|_| is_separate).cloned();
@@ -67,8 +67,9 @@ impl Engine {
             },
             _ => not_served_here(),
         };
-        if let PeerResponse::Refused(refusal) = &response {
-            self.refuse_link(id, refusal, RefusedBy::ThisNode);
+        if let PeerResponse::Refused(refusal) = response {
+            self.refuse_link(id, &refusal, RefusedBy::ThisNode);
+            response = PeerResponse::Refused(refusal.for_sending());
         }
         self.respond(response);
         Ok(())

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Engine, Host, LocalStateUpdate, Now, Peer};
+use super::{Engine, Host, LocalStateUpdate, Now};
 use crate::clock::{IN_FLIGHT, Timestamp, UnixMillis};
 use crate::id::NodeId;
 use crate::seen::{BATCH_SPAN, LOG_DELAY, Seen};
@@ -96,12 +96,7 @@ impl Engine {
     ) -> Timestamp {
         let present = self.compared_timestamp(now);
         let needed = Timestamp::at(self.rest.changed_at.millis().after(BATCH_SPAN));
-        // The status of an earlier release shows only proofs.
-        let is_watched = |peer: &Peer| peer.can_replicate() && !peer.supports_rest();
-        if proven.is_none_or(|proven| proven < needed)
-            || self.peers.values().any(is_watched)
-            || self.is_purge_due(now, host)
-        {
+        if proven.is_none_or(|proven| proven < needed) || self.is_purge_due(now, host) {
             return present;
         }
         // All members choose the same time, so that one round of syncs is enough.
@@ -164,12 +159,10 @@ impl Engine {
     /// The proofs for a peer. Beside each is the age of [`Recent::received`], which does not depend on either clock.
     pub(super) fn proofs_for(&self, peer: NodeId, now: Now) -> Proofs {
         let mut proofs = self.tracker.proofs(&self.members, peer);
-        if self.peers.get(&peer).is_some_and(Peer::supports_rest) {
-            for id in self.other_members().filter(|id| *id != peer) {
-                let age = |up_to| Timestamp::at(UnixMillis(0).after(now.age_of(up_to)));
-                let received_up_to = self.recent(id).received.map(age);
-                proofs.members.insert(note_id(id), Proof { received_up_to, published: None });
-            }
+        for id in self.other_members().filter(|id| *id != peer) {
+            let age = |up_to| Timestamp::at(UnixMillis(0).after(now.age_of(up_to)));
+            let received_up_to = self.recent(id).received.map(age);
+            proofs.members.insert(note_id(id), Proof { received_up_to, published: None });
         }
         proofs
     }

@@ -3,7 +3,7 @@
 //! A sync or a log with gaps brings some writes of a node before earlier ones. If a client is shown such a write, its session
 //! names writes that this node may never get. So the session also names a **checkpoint**, which stands for everything that
 //! this node had on disk at one moment. Checkpoints are intervals in [`Seen`](crate::seen::Seen), under a tag of their own.
-//! They therefore reach other nodes with a sync that brings everything, also through nodes of earlier releases.
+//! They therefore reach other nodes with a sync that brings everything.
 //!
 //! A request that waits for writes that no log brings starts such syncs.
 

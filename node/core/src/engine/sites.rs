@@ -123,23 +123,11 @@ impl Engine {
         let secrets = secrets.cloned().unwrap_or_default();
         let newest_format = self.config.newest_format.number();
         let own = NodeRecord { node, site, newest_format, secrets };
-        let own = Some(own).filter(|own| stored != Some(own));
-        let records: Vec<NodeRecord> = own.into_iter().chain(self.downgraded_records()).collect();
-        if records.is_empty() {
+        if stored == Some(&own) {
             return Ok(());
         }
-        host.write_members(&[], &records)?;
+        host.write_members(&[], &[own])?;
         self.reload_members(now, host)
-    }
-
-    /// A peer that has returned to a release without sites cannot correct its record, on which other sites would raise the
-    /// format.
-    fn downgraded_records(&self) -> impl Iterator<Item = NodeRecord> {
-        self.local_hellos().filter_map(|&Hello { node, newest_format, .. }| {
-            let stored = self.members.node(node)?;
-            (stored.newest_format > newest_format)
-                .then(|| NodeRecord { newest_format, ..stored.clone() })
-        })
     }
 
     /// The first record of a node that joins. Its own would come after its initial sync, and until then other sites would

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use super::{Engine, LogStream, Now, Peer};
 use crate::id::NodeId;
-use crate::wire::BUSY_PROTOCOL;
 
 /// A step of a sync that takes this long is slow.
 const SLOW_STEP: Duration = Duration::from_secs(2);
@@ -43,7 +42,7 @@ impl Engine {
         }
     }
 
-    /// Whether a peer is to begin its sync later. Earlier releases cannot be told so.
+    /// Whether a peer is to begin its sync later.
     pub(super) fn is_link_busy(&self, id: NodeId, now: Now) -> bool {
         // Two gateways take turns.
         if let Some(sync) = self.syncs.get(&id).filter(|sync| sync.is_over_link) {
@@ -53,9 +52,6 @@ impl Engine {
             .syncs
             .get(&id)
             .is_some_and(|sync| sync.is_transferring() && now.uptime >= sync.sent_at + SLOW_STEP);
-        self.peers.get(&id).is_some_and(|peer| {
-            peer.protocol.is_some_and(|newest| newest >= BUSY_PROTOCOL)
-                && (has_slow_step || peer.is_log_slow(now.uptime))
-        })
+        has_slow_step || self.peers.get(&id).is_some_and(|peer| peer.is_log_slow(now.uptime))
     }
 }

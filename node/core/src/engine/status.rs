@@ -133,7 +133,7 @@ impl Engine {
             replicated_up_to: self.recently_replicated(),
             purge_horizon: self.tracker.purge_horizon(),
             shared_up_to: self.tracker.saved().shared_up_to(),
-            purge_blocker: self.tracker.blocker_by(&self.members, |id| self.recent(id).received),
+            purge_blocker: self.tracker.purge_blocker(&self.members, |id| self.recent(id).received),
             member_list: self.tracker.member_list(),
             watermarks: self.tracker.saved().clone(),
             leaving: self.leaving.is_some().then(|| self.pending_handovers()),

@@ -4,6 +4,7 @@ mod bootstrap;
 mod formats;
 mod founding;
 mod members;
+mod old_peers;
 mod peers;
 mod reachability;
 mod resting;
@@ -19,14 +20,13 @@ use super::peer::SyncPriority;
 use super::*;
 use crate::clock::{Timestamp, UnixMillis};
 use crate::digest::{Summary, TreePosition};
-use crate::format::Format;
 use crate::key::RecordId;
-use crate::members::{Member, NodeRecord};
+use crate::members::{Handover, Member, NodeRecord};
 use crate::reconciliation::{IndexRow, Reconciler, Replica};
 use crate::seen::{Interval, Seen};
 use crate::version::Version;
 use crate::watermarks::Watermarks;
-use crate::wire::{Admission, EncodedVersion, Hello, HorizonId, Refusal, VersionBatch};
+use crate::wire::{Admission, EncodedVersion, Hello, HorizonId, PROTOCOL, Refusal, VersionBatch};
 
 const NOON: u64 = 1_700_000_000_000;
 
@@ -157,6 +157,10 @@ impl Host for Empty {
         Ok(())
     }
 
+    fn write_departure(&mut self, member: &Member, _: Handover) -> Result<(), Infallible> {
+        self.write_members(std::slice::from_ref(member), &[])
+    }
+
     fn write_receipts(&mut self, _: &[Member], seen: &Seen) -> Result<(), Infallible> {
         self.receipt = seen.clone();
         Ok(())
@@ -255,7 +259,7 @@ fn joined(id: u8) -> Member {
 fn hello(id: u8, phase: Phase, wall: UnixMillis) -> Box<Hello> {
     Box::new(Hello {
         oldest_protocol: 1,
-        header: 1.into(),
+        header: PROTOCOL.into(),
         cluster: Uuid::from_u128(1),
         node: node(id),
         name: id.to_string(),

@@ -179,7 +179,7 @@ pub struct NodeInfo {
     /// The failure domain, named by the administrator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
-    /// The setting of this name. Releases up to 0.2 neither send it nor pass it on.
+    /// The setting of this name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub site: Option<SiteName>,
     /// The version of the protocol between peers.

@@ -55,6 +55,8 @@ impl Replicas {
             Body::Tombstone => Command::delete(uuid),
             body => Command::Put { body, expiry: Expiry::Never, condition, uuid, author },
         };
+        // Earlier formats list no fields.
+        let edited = edited.filter(|_| self.format == Format::Four);
         let command = edited.into_iter().fold(command, Command::editing);
         let head = self.current[at].as_ref().map(Version::head);
         let after = head.as_ref().map_or(Timestamp::MIN, |head| head.timestamp.next());
@@ -66,7 +68,6 @@ impl Replicas {
             origin: Origin { node: NodeId::from_bytes([number; 16]), first_started: UnixMillis(0) },
             purge_horizon: Timestamp::MIN,
             known: &VersionVector::new(),
-            format: self.format,
         };
         self.now += 1;
         let Decision::Commit { version, .. } = decide(head.as_ref(), command, &context) else {

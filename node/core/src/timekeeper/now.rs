@@ -14,7 +14,7 @@ pub struct Reading {
     pub uptime: Duration,
 }
 
-/// The present. With a correct clock, all four times are the same. They have one type, since the fields are released.
+/// The present. With a correct clock, all four times are the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Now {
     /// The machine's clock, which is only compared with those of other machines.

@@ -99,16 +99,6 @@ impl Frame {
     pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
         decode("frame", bytes)
     }
-
-    /// The frame with its interval.
-    pub fn encode_with_interval(&self) -> Vec<u8> {
-        encode(&(self.interval, self))
-    }
-
-    pub fn decode_with_interval(bytes: &[u8]) -> Result<Self, WireError> {
-        let (interval, frame) = decode("frame", bytes)?;
-        Ok(Self { interval, ..frame })
-    }
 }
 
 /// Asks for the stream of a node's log.
@@ -117,31 +107,28 @@ pub struct StreamRequest {
     pub watermarks: Watermarks,
     /// Where to go on from.
     pub position: LogPosition,
-    /// Whether frames are to have their intervals. Nodes with an older protocol refuse such a request.
-    pub with_intervals: bool,
 }
 
-/// Ends a [`StreamRequest`] with intervals.
+/// Ends a [`StreamRequest`], and asks for frames with their intervals.
 const WITH_INTERVALS: u8 = 1;
 
 impl StreamRequest {
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = <[u8; 32]>::from(self.watermarks).to_vec();
         bytes.extend(encode(&self.position));
-        bytes.extend(self.with_intervals.then_some(WITH_INTERVALS));
+        bytes.push(WITH_INTERVALS);
         bytes
     }
 
     pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
         let malformed = WireError("stream request");
         let (watermarks, rest) = bytes.split_first_chunk::<32>().ok_or(malformed.clone())?;
-        let (position, rest) = postcard::take_from_bytes(rest).map_err(|_why| malformed.clone())?;
-        let with_intervals = match rest {
-            [] => false,
-            [WITH_INTERVALS] => true,
-            _ => return Err(malformed),
-        };
-        Ok(Self { watermarks: (*watermarks).into(), position, with_intervals })
+        match postcard::take_from_bytes(rest) {
+            Ok((position, [WITH_INTERVALS])) => {
+                Ok(Self { watermarks: (*watermarks).into(), position })
+            }
+            _ => Err(malformed),
+        }
     }
 }
 
@@ -162,9 +149,8 @@ pub(crate) fn decode<T: DeserializeOwned>(
 }
 
 /// The most bytes that are sent of one record: the largest value that can be configured (64 MiB), with some margin.
-/// With the other records of a message, that is within the limits of all releases (72 MiB).
 pub const MAX_RECORD_BYTES: usize = 65 << 20;
-/// The most bytes of a batch that is accepted. Releases before format 4 send the conflict of a value in base64.
+/// The most bytes of a batch that is accepted: such a record, and the others of its message.
 pub const MAX_BATCH_BYTES: usize = 90 << 20;
 
 /// Smaller batches are not compressed: they hardly ever shrink.

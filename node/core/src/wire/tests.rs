@@ -318,9 +318,6 @@ fn read(bytes: &[u8]) {
     if let Ok(frame) = Frame::decode(bytes) {
         drop(frame.versions.unpack());
     }
-    if let Ok(frame) = Frame::decode_with_interval(bytes) {
-        drop(frame.versions.unpack());
-    }
     drop(Forwarded::decode(bytes));
     drop(StreamRequest::decode(bytes));
 }
@@ -369,15 +366,13 @@ proptest! {
     fn frames_and_stream_requests_decode_to_themselves(
         frame in frame(),
         interval in prop::option::of((timestamp(), prop::option::of(span()))),
-        with_intervals: bool,
     ) {
         let position = LogPosition { log_epoch: frame.log_epoch, position: frame.position };
-        let request = StreamRequest { watermarks: frame.watermarks, position, with_intervals };
+        let request = StreamRequest { watermarks: frame.watermarks, position };
         prop_assert_eq!(StreamRequest::decode(&request.encode()), Ok(request));
-        prop_assert_eq!(Frame::decode(&frame.encode()), Ok(frame.clone()));
         let interval = interval.map(|(previous, writes)| LogInterval { previous, writes });
         let frame = Frame { interval, ..frame };
-        prop_assert_eq!(Frame::decode_with_interval(&frame.encode_with_interval()), Ok(frame));
+        prop_assert_eq!(Frame::decode(&frame.encode()), Ok(frame));
     }
 
     #[test]
@@ -494,10 +489,10 @@ fn the_bytes_of_protocol_1_are_stable() {
         versions: VersionBatch::default(),
         interval: None,
     };
-    assert_eq!(hex(&frame.encode()), format!("{of_pulse}05060708080000"));
+    assert_eq!(hex(&frame.encode()), format!("00{of_pulse}05060708080000"));
     let position = LogPosition { log_epoch: 6, position: 7 };
-    let request = StreamRequest { watermarks, position, with_intervals: false };
-    assert_eq!(hex(&request.encode()), format!("{of_pulse}0607"));
+    let request = StreamRequest { watermarks, position };
+    assert_eq!(hex(&request.encode()), format!("{of_pulse}060701"));
 }
 
 #[test]

@@ -89,5 +89,6 @@ fn claims_of(external: &ExternalIdentity, rights: &Rights, now: UnixMillis) -> C
         iat: external.period.start.unwrap_or(UnixSeconds::of(now)),
         exp: external.period.end,
         jti: TokenId::new(Uuid::nil()),
+        groups: None,
     }
 }

@@ -29,6 +29,7 @@ fn claims() -> Claims {
         iat: UnixSeconds(1_000),
         exp: UnixSeconds(2_000),
         jti: TokenId::new(Uuid::from_u128(2)),
+        groups: None,
     }
 }
 

@@ -6,7 +6,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::{fmt, fs};
 
-use kvs_core::Format;
 use kvs_storage::local;
 use kvs_storage::store::{OpenError, RocksStore, StoreError};
 use thiserror::Error;
@@ -57,7 +56,7 @@ impl LooseArchive {
         fs::create_dir(&files).map_err(failed)?;
         let packed = archive::survey(data, Some(&files))?;
         let store = RocksStore::open_copy(folder.path())?;
-        local::check_format(&store, Path::new(file), Format::NEWEST)?;
+        local::check_format(&store, Path::new(file))?;
         let content = Content::of(&store)?;
         let (node, last_write) = (content.state.identity.node, content.state.clock.millis());
         let at = BackupName::of_archive(file).and_then(|name| name.time()).unwrap_or(last_write);

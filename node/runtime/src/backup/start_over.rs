@@ -15,7 +15,7 @@ use kvs_client::cluster_file::FileError;
 use kvs_config::Settings;
 use kvs_core::engine::{Cause, StartOver};
 use kvs_core::members::MemberState;
-use kvs_core::{Format, Timestamp, UnixMillis};
+use kvs_core::{Timestamp, UnixMillis};
 use kvs_storage::local::{self, kept};
 use kvs_storage::store::{Column, OpenError, Read as _, RocksStore, Store as _, StoreError};
 use kvs_system::config;
@@ -57,10 +57,9 @@ pub fn before_start(
     store: &RocksStore,
     settings: &Settings,
     now: UnixMillis,
-    newest: Format,
 ) -> Result<(), StartOverError> {
     let data_dir = &settings.data_dir;
-    local::reset_if_scheduled(store, data_dir, newest)?;
+    local::reset_if_scheduled(store, data_dir)?;
     let path = data_dir.join(INVITATION);
     let invitation = path.exists().then(|| ClusterFile::load(&path)).transpose()?;
     let identity = local::identity(store)?;

@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use std::{fs, io};
 
+use kvs_core::UnixMillis;
 use kvs_core::causes::with_causes;
-use kvs_core::{Format, UnixMillis};
 use kvs_storage::local;
 use kvs_storage::records::Source;
 use kvs_storage::store::{OpenError, RocksStore, StoreError, free_space};
@@ -167,7 +167,7 @@ fn unpack(
         name.time().unwrap_or_default()
     };
     let store = RocksStore::open_copy(folder)?;
-    local::check_format(&store, Path::new(name.as_str()), Format::NEWEST)?;
+    local::check_format(&store, Path::new(name.as_str()))?;
     if local::cluster::is_partial(&store)? {
         return Err(UnpackError::Partial);
     }

@@ -11,9 +11,8 @@ use kvs_core::SiteName;
 use kvs_core::engine::Input;
 use kvs_core::failure_detector::{Event, Liveness, NodeInfo};
 use kvs_core::members::MemberRecords;
-use kvs_core::wire::{KEEPING_PROTOCOL, PRESENCE_PROTOCOL};
 use kvs_network::failure_detector::FailureDetector;
-use kvs_storage::local::cluster::{PeerAddresses, Surroundings};
+use kvs_storage::local::cluster::PeerAddresses;
 use kvs_system::config::is_in_kubernetes;
 use tokio::sync::broadcast::error::RecvError;
 
@@ -30,7 +29,7 @@ pub(super) struct Discovery {
     failure_detector: FailureDetector,
     addresses: PeerAddresses,
     /// As on disk.
-    saved: Surroundings,
+    saved: PeerAddresses,
     /// As the engine last reported them.
     members: MemberRecords,
 }
@@ -40,12 +39,12 @@ impl Discovery {
         database: Arc<Database>,
         engine: EngineHandle,
         failure_detector: FailureDetector,
-        saved: Surroundings,
+        saved: PeerAddresses,
         members: MemberRecords,
     ) -> Self {
         let own = failure_detector.view().me.peer;
         let seeds = &database.settings().seed_nodes;
-        let mut addresses = saved.at_start(own, seeds, is_in_kubernetes()).addresses;
+        let mut addresses = saved.at_start(own, seeds, is_in_kubernetes());
         // Release 0.2 has also saved the addresses of other sites.
         let own_site = members.site_of(database.identity().node);
         addresses
@@ -98,10 +97,7 @@ impl Discovery {
     }
 
     async fn report_up(&mut self, node: &NodeInfo) {
-        // A node of release 0.2 drops the site from the descriptions that it passes on.
-        let sends_site = node.protocol >= u32::from(PRESENCE_PROTOCOL);
-        let recorded = self.members.site_of(node.node).filter(|_| sends_site);
-        let site = node.site.as_ref().or(recorded).cloned();
+        let site = node.site.as_ref().or(self.members.site_of(node.node)).cloned();
         // First, since the node may start over as soon as it has met this peer.
         let own_site = self.database.settings().site.as_ref();
         if are_apart(&self.database, &self.engine, own_site, site.as_ref()) {
@@ -110,9 +106,6 @@ impl Discovery {
             self.addresses.peers.insert(node.node, node.peer);
         }
         self.save_addresses().await;
-        if node.protocol < u32::from(KEEPING_PROTOCOL) {
-            self.engine.input(Input::EarlierRelease(node.node)).await;
-        }
         if self.failure_detector.view().seed_addresses.contains(&node.peer) {
             self.engine.input(Input::Seed(node.node)).await;
         }
@@ -177,12 +170,11 @@ impl Discovery {
 
     /// If that fails, the next event tries again.
     async fn save_addresses(&mut self) {
-        let seeds = &self.database.settings().seed_nodes;
-        if self.addresses == self.saved.addresses && *seeds == self.saved.seeds {
+        if self.addresses == self.saved {
             return;
         }
         let store = self.database.shared_store();
-        let present = Surroundings { addresses: self.addresses.clone(), seeds: seeds.clone() };
+        let present = self.addresses.clone();
         let save = move || present.save(&*store).map(|()| present);
         if let Ok(Ok(saved)) = kvs_system::task::spawn_blocking(save).await {
             self.saved = saved;

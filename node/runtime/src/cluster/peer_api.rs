@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 
 use super::{ClusterSlot, site_leave, site_rejoin, wrong_seeds};
-use crate::cluster::replication::{EngineHandle, NodeHost, ReplicationMetrics, log_stream};
+use crate::cluster::replication::{EngineHandle, NodeHost, log_stream};
 use crate::database::Database;
 
 #[derive(Clone, Debug)]
@@ -26,7 +26,6 @@ pub(super) struct PeerApi {
     pub(super) slot: Arc<ClusterSlot>,
     pub(super) engine: EngineHandle,
     pub(super) failure_detector: FailureDetector,
-    pub(super) replication: Arc<ReplicationMetrics>,
     /// Set if other nodes on this machine may have the cluster file.
     pub(super) cluster_file: Option<watch::Receiver<ClusterFile>>,
     /// Whether the requests come from other sites.
@@ -124,9 +123,7 @@ impl PeerApi {
     }
 
     fn stream_log(&self, peer: NodeId, body: &[u8]) -> Reply {
-        let follower = self.replication.add_follower(peer);
-        log_stream::serve(self.database.clone(), &self.engine, peer, follower, body)
-            .map(PeerReply::Stream)
+        log_stream::serve(self.database.clone(), &self.engine, peer, body).map(PeerReply::Stream)
     }
 
     /// Returns the cluster file to a node on this machine that has none.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kvs_client::ClusterStatus;
 use kvs_core::audit::{Event, Subject};
-use kvs_core::engine::{Cause, Input, PeerReplication, StartOver, allows_rejoin};
+use kvs_core::engine::{Cause, Input, PeerReplication, StartOver};
 use kvs_core::{NodeId, Right, Timestamp};
 use kvs_network::peer::PeerRoute;
 use kvs_storage::audit_log::AuditEvent;
@@ -39,10 +39,7 @@ pub enum RejoinSiteError {
 
 /// Why another site refuses the store of this one, if a rejoin would end that.
 pub fn refusal_of_site(status: &ClusterStatus) -> Option<&str> {
-    status.links.iter().find_map(|link| {
-        let error = link.error.as_deref()?;
-        link.allows_rejoin.unwrap_or_else(|| allows_rejoin(error)).then_some(error)
-    })
+    status.links.iter().find(|link| link.allows_rejoin == Some(true))?.error.as_deref()
 }
 
 impl Cluster {
@@ -59,7 +56,7 @@ impl Cluster {
         let local = status.peers.iter().filter(|peer| !peer.remote && peer.standing.is_some());
         let mut members = Vec::new();
         for peer in local.clone().filter(|peer| peer.reachable && !peer.founded_apart) {
-            // A request without a body changes nothing, and fails on a node of an earlier release.
+            // A request without a body changes nothing, and shows that the member can be asked.
             let id = NodeId::new(peer.id);
             self.connections.request(id, PeerRoute::Rejoin, Bytes::new()).await.map_err(
                 |error| RejoinSiteError::Member(status.called(peer.id), error.to_string()),

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use kvs_client::ClusterFile;
 use kvs_config::{Seed, Settings};
+use kvs_core::Format;
 use kvs_core::digest::DigestKey;
 use kvs_core::engine::{Config, Engine};
 use kvs_core::failure_detector::{BootId, Incarnation, NodeInfo};
@@ -162,7 +163,6 @@ fn start_with(
         slot: slot.clone(),
         engine: engine.clone(),
         failure_detector: failure_detector.clone(),
-        replication: replication.clone(),
         cluster_file: may_share_file.then_some(file_in_use),
         is_link: false,
     });
@@ -182,7 +182,7 @@ fn start_with(
     let checking =
         audit_heads::run(database.clone(), connections.clone(), failure_detector.clone());
     database.lifecycle().spawn_until_stop(checking);
-    let addresses = local::cluster::Surroundings::read(database.store())?;
+    let addresses = local::cluster::PeerAddresses::read(database.store())?;
     let discovery = Discovery::new(
         database.clone(),
         engine.clone(),
@@ -252,7 +252,7 @@ fn engine(
         tombstone_retention: settings.tombstone_retention.into(),
         bootstrap_revision_age: settings.bootstrap_max_age.into(),
         bootstrap_rate: settings.bootstrap_rate.map(|rate| rate.as_len() as u64),
-        newest_format: database.newest_format(),
+        newest_format: Format::NEWEST,
         site: settings.site.clone(),
         links: settings.links.clone(),
     };

@@ -10,7 +10,7 @@ use kvs_client::{self as api, ClusterStatus, Convergence, Membership, PeerStatus
 use kvs_core::engine::{LogStream, PeerReplication, Phase, ROUND_INTERVALS, ReplicationStatus};
 use kvs_core::members::{Member, MemberState};
 use kvs_core::timekeeper::Now;
-use kvs_core::{NodeId, Timestamp};
+use kvs_core::{Format, NodeId, Timestamp};
 use kvs_network::failure_detector::{KnownNode, TCP_ONLY};
 use kvs_storage::local::kept;
 use kvs_storage::store::{Column, Store, StoreError, rows};
@@ -83,7 +83,7 @@ impl Cluster {
             life: phase_name(status.phase).to_owned(),
             filled: status.bootstrap_share,
             format: database.writer().format().number(),
-            newest_format: database.newest_format().number(),
+            newest_format: Format::NEWEST.number(),
             root: root.map(|root| root.to_string()),
             records: root.map(|root| root.count.into()),
             now: now.time.0,

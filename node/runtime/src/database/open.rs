@@ -7,13 +7,12 @@ use std::thread;
 
 use kvs_config::Settings;
 use kvs_core::token::Lifetimes;
-use kvs_core::{Format, Timestamp, UnixMillis, timekeeper};
+use kvs_core::{Timestamp, UnixMillis, timekeeper};
 use kvs_storage::audit_log::Appender;
 use kvs_storage::clock::NodeClock;
 use kvs_storage::digest::{self, Digest};
 use kvs_storage::local::cluster::expects_members;
 use kvs_storage::local::{self, Identity, LocalState};
-use kvs_storage::pool::Pool;
 use kvs_storage::quotas::Quotas;
 use kvs_storage::records::access_changes::AccessChanges;
 use kvs_storage::records::{KeyLists, MetaKeys};
@@ -39,7 +38,6 @@ pub struct Opened {
     store: Arc<dyn Store>,
     digest: Arc<Digest>,
     state: LocalState,
-    newest: Format,
 }
 
 impl Opened {
@@ -48,15 +46,14 @@ impl Opened {
         store: Arc<dyn Store>,
         settings: &Settings,
         now: UnixMillis,
-        newest: Format,
     ) -> Result<Self, OpenError> {
         let data_dir = &settings.data_dir;
-        local::reset_if_scheduled(&*store, data_dir, newest)?;
+        local::reset_if_scheduled(&*store, data_dir)?;
         let depth = settings.digest_leaves.ilog2() / 4;
         let digest = Arc::new(Digest::open(data_dir, depth, store.sequence()));
-        let state = local::open_up_to(&*store, data_dir, now, newest)?;
+        let state = local::open(&*store, data_dir, now)?;
         digest::delete_saved(data_dir);
-        Ok(Self { store, digest, state, newest })
+        Ok(Self { store, digest, state })
     }
 
     /// Reads the rows that a start needs, and writes nothing.
@@ -67,7 +64,7 @@ impl Opened {
         store.last(Column::Data)?;
         auth::stored(store, UnixMillis(0))?;
         MetaKeys::load(store)?;
-        Schemas::load(store, Pool::new(1, 1))?;
+        Schemas::load(store)?;
         Quotas::load(store)?;
         Deployments::load(store)?;
         Edges::load(store).map(drop)
@@ -87,7 +84,7 @@ impl Opened {
         settings: Settings,
         clock: Arc<dyn Clock>,
     ) -> Result<(Arc<Database>, WriterThread), StartDatabaseError> {
-        let Self { store, digest, state, newest } = self;
+        let Self { store, digest, state } = self;
         let start = clock_start(&state, &settings, &*store)?;
         let last_date = start.saved.as_ref().map(|saved| Timestamp::at(saved.date()));
         let stopped_at = state.clock_floor.max(last_date.unwrap_or_default());
@@ -100,7 +97,7 @@ impl Opened {
         let roll_calls = Arc::new(RollCalls::new(clock.clone()));
         let access_changes = Arc::new(AccessChanges::load(&*store)?);
         let (pools, quotas) = (Pools::new(&settings), Arc::new(Quotas::load(&*store)?));
-        let schemas = Arc::new(Schemas::load(&*store, pools.schema_checks.clone())?);
+        let schemas = Arc::new(Schemas::load(&*store)?);
         rebuild(&store, &digest, &state)?;
         let (writer, thread) = writer::start(WriterParts {
             store: store.clone(),
@@ -140,7 +137,6 @@ impl Opened {
             clock,
             started_at: monotonic(),
             tail,
-            newest_format: newest,
             audit,
             purge_horizon: AtomicU64::new(state.purge_horizon.bits()),
             authenticator,

@@ -8,7 +8,6 @@ use kvs_core::audit::Subject;
 use kvs_core::rules::{self, RuleKind};
 use kvs_core::{Key, UnixMillis, Value, Version};
 use kvs_schema::{InvalidSchema, KeyPattern, QUICK_BYTES, Schema};
-use kvs_storage::pool::Pool;
 use kvs_storage::records;
 use kvs_storage::store::{Read, StoreError, rows};
 use kvs_storage::writer::{CommitObserver, Outcome};
@@ -62,13 +61,11 @@ type ByPrefix = HashMap<String, Vec<(Key, Arc<SchemaRule>)>>;
 #[derive(Debug)]
 pub struct Schemas {
     rules: RwLock<ByPrefix>,
-    /// For long checks.
-    threads: Pool,
 }
 
 impl Schemas {
-    pub(super) fn load(store: &dyn Read, threads: Pool) -> Result<Self, StoreError> {
-        let schemas = Self { rules: RwLock::default(), threads };
+    pub(super) fn load(store: &dyn Read) -> Result<Self, StoreError> {
+        let schemas = Self { rules: RwLock::default() };
         for (row_key, version) in records::versions_in(store, RuleKind::Schema.range())? {
             schemas.update(&rows::record_of(&row_key)?.key, &version);
         }
@@ -108,26 +105,11 @@ impl Schemas {
         let near = key.lineage().chain([""]).filter_map(|prefix| rules.get(prefix)).flatten();
         near.filter(|(_, rule)| rule.pattern.matches(key)).map(|(_, rule)| rule.clone()).collect()
     }
+}
 
-    /// As [`Database::check_schemas`], on behalf of the node itself.
-    pub async fn check(
-        &self,
-        rules: &[Arc<SchemaRule>],
-        key: &Key,
-        value: &Value,
-    ) -> Result<Option<Violation>, ReadError> {
-        self.check_for(Subject::Node, rules, key, value).await
-    }
-
-    /// As [`Database::run_schema_work`], on behalf of the node itself.
-    pub async fn run_long<T: Send + 'static>(
-        &self,
-        work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, ReadError> {
-        self.run_for(Subject::Node, work).await
-    }
-
-    async fn check_for(
+impl Database {
+    /// The first violation of these rules by a value.
+    pub async fn check_schemas(
         &self,
         user: Subject,
         rules: &[Arc<SchemaRule>],
@@ -141,7 +123,7 @@ impl Schemas {
                 result
             } else {
                 let (rule, value) = (rule.clone(), value.clone());
-                self.run_for(user, move || rule.check(&value)).await?
+                self.run_schema_work(user, move || rule.check(&value)).await?
             };
             if let Err(violation) = result {
                 return Ok(Some(violation.of_key(key, &rule.pattern)));
@@ -150,38 +132,17 @@ impl Schemas {
         Ok(None)
     }
 
-    async fn run_for<T: Send + 'static>(
-        &self,
-        user: Subject,
-        work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, ReadError> {
-        let permit = self.threads.take(user, 1).await;
-        let working = kvs_system::task::spawn_blocking(move || {
-            let _until_done = permit;
-            work()
-        });
-        Ok(working.await?)
-    }
-}
-
-impl Database {
-    /// The first violation of these rules by a value.
-    pub async fn check_schemas(
-        &self,
-        user: Subject,
-        rules: &[Arc<SchemaRule>],
-        key: &Key,
-        value: &Value,
-    ) -> Result<Option<Violation>, ReadError> {
-        self.schemas.check_for(user, rules, key, value).await
-    }
-
     pub async fn run_schema_work<T: Send + 'static>(
         &self,
         user: Subject,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ReadError> {
-        self.schemas.run_for(user, work).await
+        let permit = self.pools.schema_checks.take(user, 1).await;
+        let working = kvs_system::task::spawn_blocking(move || {
+            let _until_done = permit;
+            work()
+        });
+        Ok(working.await?)
     }
 }
 
@@ -191,29 +152,6 @@ impl CommitObserver for Schemas {
             if RuleKind::of(key) == Some(RuleKind::Schema) {
                 self.update(key, version);
             }
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use kvs_core::ContentType;
-    use kvs_storage::store::MemoryStore;
-
-    use super::*;
-
-    #[tokio::test]
-    async fn the_node_checks_values_on_the_threads_that_its_users_share() {
-        let threads = Pool::new(1, 1);
-        let schemas = Schemas::load(&MemoryStore::default(), threads.clone()).unwrap();
-        assert_eq!(schemas.run_long(move || threads.held_by(Subject::Node)).await.unwrap(), 1);
-
-        let key = Key::client("port").unwrap();
-        let text = RawValue::from_string(r#"{"type": "integer"}"#.into()).unwrap();
-        let rules = [Arc::new(SchemaRule::new(KeyPattern(key.clone()), text, UnixMillis(1)))];
-        for (json, is_valid) in [("true", false), ("80", true)] {
-            let value = Value::plain(ContentType::JSON, json.into());
-            assert_eq!(schemas.check(&rules, &key, &value).await.unwrap().is_none(), is_valid);
         }
     }
 }

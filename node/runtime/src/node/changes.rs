@@ -15,7 +15,6 @@ impl Node {
             node: database.identity().node,
             coverage,
             accepted: database.recent_writes().interval(),
-            format: database.writer().format(),
             position: database.present_position(),
             purge_horizon: database.purge_horizon(),
         }

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_config::Settings;
-use kvs_core::Format;
 use kvs_core::members::MemberState;
 use kvs_core::timekeeper::OtherClocks;
 use kvs_storage::local;
@@ -78,26 +77,23 @@ impl Running {
     /// Call within a Tokio runtime.
     pub fn start(settings: Settings, clock: Arc<dyn Clock>) -> Result<Self, StartError> {
         let client = SocketAddr::new(settings.bind_address, settings.port);
-        Self::start_at(settings, clock, client, Format::NEWEST)
+        Self::start_at(settings, clock, client)
     }
 
-    /// `client` is the address for clients, and `newest` the newest format of versions that the node
-    /// may use.
+    /// `client` is the address for clients.
     pub fn start_at(
         settings: Settings,
         clock: Arc<dyn Clock>,
         client: SocketAddr,
-        newest: Format,
     ) -> Result<Self, StartError> {
         OpenFiles::raise();
         let lock = DataLock::take(&settings.data_dir).map_err(OpenError::from)?;
-        let store = Arc::new(open_store(&settings, newest)?);
+        let store = Arc::new(open_store(&settings)?);
         image::resume(&store, &settings, clock.now())?;
-        start_over::before_start(&store, &settings, clock.now(), newest)?;
+        start_over::before_start(&store, &settings, clock.now())?;
         image::before_start(&store, &settings, clock.now())?;
         let backups = Backups::new(&settings, Some(store.clone()))?;
-        let running =
-            Self::start_on(store.clone(), backups, lock, settings, clock, client, newest)?;
+        let running = Self::start_on(store.clone(), backups, lock, settings, clock, client)?;
         file_checks::start(&running.node, store);
         Ok(running)
     }
@@ -110,10 +106,9 @@ impl Running {
         settings: Settings,
         clock: Arc<dyn Clock>,
         client: SocketAddr,
-        newest: Format,
     ) -> Result<Self, StartError> {
         let data_dir = settings.data_dir.clone();
-        let opened = Opened::new(store, &settings, clock.now(), newest)?;
+        let opened = Opened::new(store, &settings, clock.now())?;
         let plan = cluster::plan(&settings, opened.store(), opened.identity())?;
         let failed = |error: StoreError| OpenError::Failed {
             path: data_dir.clone(),
@@ -217,7 +212,7 @@ async fn with_timeout(part: &'static str, stopping: impl Future<Output = ()>) {
 }
 
 /// Changes no file until the store and its secrets are known to be complete.
-fn open_store(settings: &Settings, newest: Format) -> Result<RocksStore, StartError> {
+fn open_store(settings: &Settings) -> Result<RocksStore, StartError> {
     let data_dir = &settings.data_dir;
     backup::check_restore_finished(data_dir)?;
     if !RocksStore::is_in(data_dir) {
@@ -227,7 +222,7 @@ fn open_store(settings: &Settings, newest: Format) -> Result<RocksStore, StartEr
     }
     let store = RocksStore::open_if(data_dir, &rocks_options(settings), |store| {
         // The rows of a later release may look damaged.
-        if let Err(newer @ OpenError::Newer { .. }) = local::check_format(store, data_dir, newest) {
+        if let Err(newer @ OpenError::Newer { .. }) = local::check_format(store, data_dir) {
             return Err(newer.into());
         }
         if let Some(reason) = store.damage()

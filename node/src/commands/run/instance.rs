@@ -118,7 +118,7 @@ impl Instance {
         node: &Node,
     ) -> CommandResult {
         let record = self.record(&greeting.url, settings, node);
-        let (Some(background), Some(lock)) = (&self.background, &self.lock) else {
+        let (Some(background), Some(lock)) = (&self.background, &mut self.lock) else {
             return self.announce_foreground(greeting, &record);
         };
         lock.publish(&record)?;
@@ -179,7 +179,7 @@ impl Instance {
         let registry = Registry::foreground(home);
         remove_crashed(&registry);
         let name = InstanceName::of(Path::new(&std::process::id().to_string()))?;
-        let lock = InstanceLock::acquire(&registry, &name)?;
+        let mut lock = InstanceLock::acquire(&registry, &name)?;
         lock.publish(record)?;
         Ok(lock)
     }

@@ -20,12 +20,11 @@ use kvs_runtime::node::Node;
 use kvs_runtime::node::running::Running;
 use kvs_storage::local::start_over;
 use kvs_system::listener::local_url;
-use kvs_system::time::monotonic;
+use kvs_system::time::{Clock, monotonic};
 use sd_notify::NotifyState;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::Platform;
 use super::greeting::Greeting;
 use super::instance::Instance;
 use super::reload::{Reload, Signals};
@@ -45,7 +44,7 @@ enum Ended {
 
 pub(super) async fn run(
     mut reload: Reload,
-    platform: &Platform,
+    clock: &Arc<dyn Clock>,
     instance: &mut Instance,
 ) -> CommandResult {
     let mut signals = Signals::new()?;
@@ -69,7 +68,7 @@ pub(super) async fn run(
         let server = server.with_tls(tls);
         let url = local_url(server.scheme(), server.local_addr());
 
-        let running = start(&settings, platform, &server, &reload)?;
+        let running = start(&settings, clock, &server, &reload)?;
         let node = running.node.clone();
         let shutdown = CancellationToken::new();
         let serving =
@@ -110,7 +109,7 @@ pub(super) async fn run(
 
 fn start(
     settings: &Settings,
-    platform: &Platform,
+    clock: &Arc<dyn Clock>,
     server: &Server,
     reload: &Reload,
 ) -> Result<Running, Failure> {
@@ -118,8 +117,7 @@ fn start(
     if let Some(disk) = &disk {
         disk.check()?;
     }
-    let Platform { clock, newest_format } = platform.clone();
-    let running = Running::start_at(settings.clone(), clock, server.local_addr(), newest_format)?;
+    let running = Running::start_at(settings.clone(), clock.clone(), server.local_addr())?;
     if let Some(Err(error)) = disk.map(|disk| disk.remember()) {
         tracing::debug!(%error, "cannot note where the disk of the data directory is mounted");
     }

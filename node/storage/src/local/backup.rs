@@ -60,7 +60,7 @@ pub fn inspect(store: &dyn Read) -> Result<BackupState, StoreError> {
         clock: read_number(store, local::CLOCK)?.map_or(Timestamp::MIN, Timestamp::from_bits),
         replicated_up_to: saved.replicated_up_to,
         purge_horizon: purge_horizon(store)?.unwrap_or(Timestamp::MIN).max(saved.purge_horizon),
-        format: read_format(store, Format::NEWEST)?,
+        format: read_format(store)?,
     })
 }
 

@@ -22,18 +22,12 @@ use crate::store::{Batch, Column, Flush, OwnedRow, Read, Store, StoreError};
 pub struct PeerAddresses {
     pub own: Option<SocketAddr>,
     pub peers: BTreeMap<NodeId, SocketAddr>,
-}
-
-/// [`PeerAddresses`], with the setting `seed_nodes` of the run that has saved them. Releases before 0.5 saved no seeds.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Surroundings {
-    #[serde(flatten)]
-    pub addresses: PeerAddresses,
+    /// The setting `seed_nodes` of that run. Releases before 0.5 saved none.
     #[serde(default)]
     pub seeds: Vec<String>,
 }
 
-impl Surroundings {
+impl PeerAddresses {
     pub fn read(store: &dyn Read) -> Result<Self, StoreError> {
         Ok(read_json(store, local::ADDRESSES)?.unwrap_or_default())
     }
@@ -44,16 +38,16 @@ impl Surroundings {
         store.write(&batch, Flush::Later)
     }
 
-    /// Returns the surroundings of a node that starts at `own`. The node keeps its peers unless both its address and
+    /// Returns the addresses of a node that starts at `own`. The node keeps its peers unless both its address and
     /// its seeds have changed, as they do when copies of all disks are to form a cluster of their own.
     ///
     /// In a pod, a new address is enough. Its seed is a Service, which lists all peers, and which has the same name for a
     /// copy in another namespace or Kubernetes cluster.
     #[must_use]
     pub fn at_start(&self, own: SocketAddr, seeds: &[String], is_in_pod: bool) -> Self {
-        let keeps_peers = self.addresses.own == Some(own) || self.seeds == seeds && !is_in_pod;
-        let peers = if keeps_peers { self.addresses.peers.clone() } else { BTreeMap::new() };
-        Self { addresses: PeerAddresses { own: Some(own), peers }, seeds: seeds.to_vec() }
+        let keeps_peers = self.own == Some(own) || self.seeds == seeds && !is_in_pod;
+        let peers = if keeps_peers { self.peers.clone() } else { BTreeMap::new() };
+        Self { own: Some(own), peers, seeds: seeds.to_vec() }
     }
 }
 
@@ -79,14 +73,6 @@ pub fn read(store: &dyn Read) -> Result<PersistedState, StoreError> {
 /// Whether the node has started over since it was last given a cluster file.
 pub fn has_started_over(store: &dyn Read) -> Result<bool, StoreError> {
     Ok(store.get(Column::Local, local::REJOINING)?.is_some())
-}
-
-pub fn addresses(store: &dyn Read) -> Result<PeerAddresses, StoreError> {
-    Ok(Surroundings::read(store)?.addresses)
-}
-
-pub fn save_addresses(store: &dyn Store, addresses: &PeerAddresses) -> Result<(), StoreError> {
-    Surroundings { addresses: addresses.clone(), seeds: Vec::new() }.save(store)
 }
 
 /// Deletes what would outlast a reset, but is wrong in a cluster with another file.
@@ -232,11 +218,12 @@ mod tests {
             ("db-peers:8080", new, "db-peers:8080", true, false),
         ] {
             let store = MemoryStore::default();
-            let addresses = PeerAddresses { own: Some(old), peers: peers.clone() };
-            Surroundings { addresses, seeds: list(before) }.save(&store).unwrap();
+            let addresses =
+                PeerAddresses { own: Some(old), peers: peers.clone(), seeds: list(before) };
+            addresses.save(&store).unwrap();
             let started =
-                Surroundings::read(&store).unwrap().at_start(own, &list(seeds), is_in_pod);
-            assert_eq!(started.addresses.peers == peers, is_kept, "{before} {own} {seeds}");
+                PeerAddresses::read(&store).unwrap().at_start(own, &list(seeds), is_in_pod);
+            assert_eq!(started.peers == peers, is_kept, "{before} {own} {seeds}");
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use kvs_core::{Format, NodeId};
+use kvs_core::NodeId;
 
 use super::{IdentityRow, check_format, put_json, read_json};
 use crate::audit_log;
@@ -32,8 +32,8 @@ pub fn schedule_reset_to_join(store: &dyn Store) -> Result<(), StoreError> {
 
 /// Resets the store if that was scheduled. Must precede everything that depends on its content, such as loading the
 /// saved digest tree.
-pub fn reset_if_scheduled(store: &dyn Store, path: &Path, newest: Format) -> Result<(), OpenError> {
-    check_format(store, path, newest)?;
+pub fn reset_if_scheduled(store: &dyn Store, path: &Path) -> Result<(), OpenError> {
+    check_format(store, path)?;
     reset(store, path)
         .map_err(|error| OpenError::Failed { path: path.to_owned(), reason: error.to_string() })
 }

@@ -197,8 +197,7 @@ impl ChangesCursor {
     /// Why this reader cannot go on. `is_own` is whether this node's log has its position.
     pub fn reset_cause(&self, is_own: bool, present: &Present) -> ResetCause {
         let source = self.seen.as_deref().and_then(decode_seen).map(|(node, _)| node);
-        if !is_own && present.recognizes_stores() && !source.is_some_and(|node| present.knows(node))
-        {
+        if !is_own && !source.is_some_and(|node| present.knows(node)) {
             return ResetCause::OtherStore;
         }
         let is_of_peer =

@@ -3,7 +3,7 @@
 use kvs_core::engine::Coverage;
 use kvs_core::id::NodeTag;
 use kvs_core::seen::{Interval, Seen};
-use kvs_core::{Format, NodeId, Timestamp};
+use kvs_core::{NodeId, Timestamp};
 
 use super::LocalPosition;
 
@@ -16,7 +16,6 @@ pub struct Present {
     pub coverage: Option<Coverage>,
     /// What the node has accepted since its start.
     pub accepted: Option<Interval>,
-    pub format: Format,
     /// The end of the log.
     pub position: LocalPosition,
     pub purge_horizon: Timestamp,
@@ -28,34 +27,24 @@ impl Present {
         LocalPosition { expired: self.position.expired.max(self.purge_horizon), ..self.position }
     }
 
-    /// Nothing before format 3, whose nodes would refuse the cursors that are made of it.
-    fn cluster(&self) -> Option<&Coverage> {
-        self.coverage.as_ref().filter(|_| self.format >= Format::Three)
-    }
-
     /// What the node has seen, if cursors are valid on other nodes.
     pub(super) fn seen(&self) -> Option<Seen> {
-        let mut seen = (*self.cluster()?.seen).clone();
+        let mut seen = (*self.coverage.as_ref()?.seen).clone();
         if let Some(interval) = self.accepted {
             seen.add(self.node, interval);
         }
         Some(seen)
     }
 
-    /// Whether cursors list the writes that their readers have received. Nodes of earlier formats would refuse that.
-    pub(super) fn tracks_writes(&self) -> bool {
-        self.coverage.is_some() && self.format >= Format::Four
-    }
-
-    /// Whether a cursor shows if it is from this store. Before format 3, it does not name the member that has issued it.
-    pub fn recognizes_stores(&self) -> bool {
-        self.coverage.is_none() || self.cluster().is_some()
+    /// Whether cursors list the writes that their readers have received.
+    pub(super) const fn tracks_writes(&self) -> bool {
+        self.coverage.is_some()
     }
 
     /// Whether a node is or was a member.
     pub(super) fn knows(&self, node: NodeTag) -> bool {
         node == NodeTag::of(self.node)
-            || self.cluster().is_some_and(|cluster| has_tag(&cluster.known, node))
+            || self.coverage.as_ref().is_some_and(|cluster| has_tag(&cluster.known, node))
     }
 
     /// Whether a reader can continue here with what it has seen on another node.
@@ -66,12 +55,12 @@ impl Present {
         let is_member = |cluster: &Coverage| {
             has_tag(&cluster.known, node) && !has_tag(&cluster.forgotten, node)
         };
-        node != NodeTag::of(self.node) && self.cluster().is_some_and(is_member)
+        node != NodeTag::of(self.node) && self.coverage.as_ref().is_some_and(is_member)
     }
 
     /// The last write of each node that is known to be here.
     pub(super) fn last_writes(&self) -> impl Iterator<Item = (NodeTag, Timestamp)> {
-        let earlier = self.cluster().into_iter().flat_map(|cluster| {
+        let earlier = self.coverage.iter().flat_map(|cluster| {
             cluster.known.iter().filter_map(move |node| Some((*node, cluster.seen.last_of(*node)?)))
         });
         let all = earlier.chain(self.accepted.map(|interval| (self.node, interval.up_to)));
@@ -82,17 +71,20 @@ impl Present {
     pub(super) fn has(&self, node: NodeTag, timestamp: Timestamp) -> bool {
         let is_accepted = self.accepted.is_some_and(|interval| interval.contains(timestamp));
         is_accepted && node == NodeTag::of(self.node)
-            || self.cluster().is_some_and(|cluster| cluster.seen.has_interval_with(node, timestamp))
+            || self
+                .coverage
+                .as_ref()
+                .is_some_and(|cluster| cluster.seen.has_interval_with(node, timestamp))
     }
 
     /// Whether this node has everything up to `timestamp` that any member has.
     pub(super) fn is_complete_at(&self, timestamp: Timestamp) -> bool {
-        self.cluster().is_none_or(|cluster| timestamp <= cluster.seen.complete_up_to())
+        self.coverage.as_ref().is_none_or(|cluster| timestamp <= cluster.seen.complete_up_to())
     }
 
     /// Whether a write that is not here can still be expected.
     pub(super) fn expects(&self, node: NodeTag, timestamp: Timestamp) -> bool {
-        let Some(cluster) = self.cluster() else { return false };
+        let Some(cluster) = &self.coverage else { return false };
         let is_gone = has_tag(&cluster.forgotten, node) || has_tag(&cluster.replaced, node);
         cluster.awaits_seen || !(is_gone || self.is_complete_at(timestamp))
     }

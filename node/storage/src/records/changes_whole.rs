@@ -74,7 +74,7 @@ impl View<'_> {
         present: &'a Present,
         writes: impl Iterator<Item = (NodeTag, Timestamp)>,
     ) -> Result<Cow<'a, Present>, StoreError> {
-        let Some(coverage) = present.coverage.as_ref().filter(|_| present.tracks_writes()) else {
+        let Some(coverage) = &present.coverage else {
             return Ok(Cow::Borrowed(present));
         };
         let lacking = writes.filter(|(node, timestamp)| !present.has(*node, *timestamp));

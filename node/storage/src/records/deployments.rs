@@ -1,4 +1,4 @@
-//! The system records of deployments. Earlier releases replicate them, and otherwise ignore them.
+//! The system records of deployments.
 //!
 //! | below `_system/deployments` | value | written |
 //! | --- | --- | --- |
@@ -12,8 +12,8 @@
 //! | `holds/{prefix}/{id}` | the same | with one that has a hold; deleted when that ends |
 //! | `receipts/{prefix}/{node}` | [`DeploymentReceipt`] | by that node |
 //!
-//! A prefix may be too long for a key, so its hash stands for it. An entry cannot gain fields, because nodes of release
-//! 0.3 drop them when they change its state.
+//! A prefix may be too long for a key, so its hash stands for it. An entry cannot gain fields, because a node of the last
+//! release would drop them when it changes its state.
 
 mod intent;
 mod reversal;
@@ -29,8 +29,7 @@ use kvs_edge::delivery::Confirmed;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-pub use self::intent::{Basis, ReplacedSchema, StoredIntent};
-pub use self::intent::{IntentRecord, Provenance};
+pub use self::intent::{Basis, IntentRecord, ReplacedSchema, StoredIntent};
 pub use self::reversal::{ReversalRecord, StoredReversal};
 use super::{ContentHash, View, versions_in};
 use crate::store::StoreError;

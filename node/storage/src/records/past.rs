@@ -5,7 +5,7 @@ use std::sync::Arc;
 use kvs_core::erasure::Erasures;
 use kvs_core::past::{Past, Search, Unknown};
 use kvs_core::retention::Retentions;
-use kvs_core::{Body, Kind, Prefix, RecordId, UnixMillis, Version, VersionId};
+use kvs_core::{Body, Kind, Prefix, RecordId, UnixMillis, Version};
 
 use super::timeline::Timeline;
 use super::{Cursor, Page, View};
@@ -100,24 +100,6 @@ impl View<'_> {
         let past = reader.next(&mut timeline)?.map_or(Ok(None), |found| found.past);
         let may_be_purged = past == Ok(None) && moment.at < reader.complete_from(record);
         Ok(if may_be_purged { Err(Unknown) } else { past })
-    }
-
-    /// The id of the last version up to a time that this node has. Unlike [`Self::past`], this ignores gaps and permissions.
-    pub fn last_version_id(
-        &self,
-        record: &RecordId,
-        at: UnixMillis,
-    ) -> Result<Option<VersionId>, StoreError> {
-        let start = record.encode();
-        let mut timeline =
-            Timeline::new(self.read, None, &start, &rows::after_record(start.clone()));
-        let Some((_, mut current)) = timeline.next()? else { return Ok(None) };
-        loop {
-            let next = if current.is_some() { current.take() } else { timeline.older()? };
-            if next.as_ref().is_none_or(|version| version.timestamp.millis() <= at) {
-                return Ok(next.map(|version| version.uuid));
-            }
-        }
     }
 
     /// The records at and below a prefix that may have been different. A page ends with `limit` of them, or once their

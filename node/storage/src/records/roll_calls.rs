@@ -5,7 +5,7 @@
 //! | `calls/{id}` | [`Call`] | by the node that starts it |
 //! | `tallies/{id}/{node}` | what that node has counted | by that node, a few times |
 //!
-//! Both expire after a minute. Earlier releases replicate them, and otherwise ignore them.
+//! Both expire after a minute.
 //!
 //! The law, tested in `node/tests/simulation/batches.rs`: no reader gets a marker before the writes that its call names.
 

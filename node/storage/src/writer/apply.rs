@@ -415,7 +415,6 @@ impl Applier {
             user: if let Subject::User(user) = group.author { Some(user) } else { None },
             purge_horizon: self.purge_horizon,
             known: &known,
-            format: self.format,
         };
         let absence = head.map_or(Some(Absence::NeverWritten), |head| head.absence(context.now));
         let mut received = None;

@@ -4,7 +4,6 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
 use rustix::fs::{FlockOperation, fcntl_lock};
 use thiserror::Error;
@@ -21,7 +20,7 @@ pub struct InstanceLock {
     registry: Registry,
     name: InstanceName,
     file: File,
-    published: Mutex<Option<InstanceRecord>>,
+    published: Option<InstanceRecord>,
 }
 
 #[derive(Debug, Error)]
@@ -49,12 +48,7 @@ impl InstanceLock {
         };
         file.set_len(0).map_err(failed())?;
         writeln!(file, "{}", std::process::id()).map_err(failed())?;
-        Ok(Self {
-            registry: registry.clone(),
-            name: name.clone(),
-            file,
-            published: Mutex::default(),
-        })
+        Ok(Self { registry: registry.clone(), name: name.clone(), file, published: None })
     }
 
     /// The locked file. This process must not open it.
@@ -63,8 +57,8 @@ impl InstanceLock {
     }
 
     /// Tells other processes of this user that the instance is ready.
-    pub fn publish(&self, record: &InstanceRecord) -> Result<(), RegistryError> {
-        *self.published.lock().unwrap_or_else(PoisonError::into_inner) = Some(record.clone());
+    pub fn publish(&mut self, record: &InstanceRecord) -> Result<(), RegistryError> {
+        self.published = Some(record.clone());
         self.write(record)
     }
 
@@ -75,8 +69,7 @@ impl InstanceLock {
         } else if self.registry.record_file(&self.name).exists() {
             return Ok(());
         }
-        let published = self.published.lock().unwrap_or_else(PoisonError::into_inner);
-        Ok(published.iter().try_for_each(|record| self.write(record))?)
+        Ok(self.published.iter().try_for_each(|record| self.write(record))?)
     }
 
     fn write(&self, record: &InstanceRecord) -> Result<(), RegistryError> {

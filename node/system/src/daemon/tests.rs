@@ -57,7 +57,7 @@ fn record() -> InstanceRecord {
 fn a_released_lock_leaves_no_files() {
     let home = tempfile::tempdir().unwrap();
     let (registry, name) = (Registry::below(home.path()), name("node1"));
-    let lock = InstanceLock::acquire(&registry, &name).unwrap();
+    let mut lock = InstanceLock::acquire(&registry, &name).unwrap();
     lock.publish(&record()).unwrap();
     lock.release().unwrap();
     assert!(registry.names().unwrap().is_empty());

@@ -1,6 +1,6 @@
 //! Which machine the problems of the nodes name.
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::trial::{Law, Trial};
 use crate::support::deployment::{Node, eventually, items};
@@ -78,20 +78,11 @@ impl Trial {
     }
 }
 
-/// The problems of a node, without notes. Release 0.2 has no such list, only a reason and the state of each peer.
+/// The problems of a node, without notes.
 async fn problems(node: &Node) -> Result<Vec<Value>, String> {
     let health = node.get("health").await?;
-    if let Some(listed) = health["problems"].as_array() {
-        return Ok(listed
-            .iter()
-            .filter(|problem| problem["severity"] != "note")
-            .cloned()
-            .collect());
-    }
-    let status = node.get("cluster").await.unwrap_or_default();
-    let lost = items(&status["peers"]).iter().filter(|peer| peer["reachable"] == false);
-    let lost = lost.map(|peer| json!({ "node": peer["id"], "cause": "unreachable" }));
-    Ok(lost.chain(health.get("reason").map(|reason| json!({ "cause": reason }))).collect())
+    let listed = items(&health["problems"]).iter();
+    Ok(listed.filter(|problem| problem["severity"] != "note").cloned().collect())
 }
 
 fn describe(problem: &Value) -> String {

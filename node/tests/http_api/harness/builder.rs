@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use kvs_api::http::App;
 use kvs_config::Settings;
-use kvs_core::Format;
 use kvs_runtime::node::running::Running;
 use kvs_system::time::ManualClock;
 use tempfile::TempDir;
@@ -52,7 +51,7 @@ impl Builder {
     /// Starts the node for a server that has bound this address.
     pub(crate) fn start_at(self, address: SocketAddr) -> TestNode {
         let Self { settings, dir, clock } = self;
-        let running = Running::start_at(settings, clock.clone(), address, Format::NEWEST).unwrap();
+        let running = Running::start_at(settings, clock.clone(), address).unwrap();
         let engine = EngineGuard(running.node.cluster().map(|cluster| cluster.engine.clone()));
         let app = App::new(running.node.clone());
         TestNode { engine, app, ready: OnceCell::new(), running, clock, dir }

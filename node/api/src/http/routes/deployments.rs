@@ -29,18 +29,15 @@ pub(crate) async fn deploy(mut call: Call, prefix: Prefix) -> HandlerResult {
     let (fields, items) = offload_if_large(&call, call.body.len(), parse).await??;
     let request = Request::new(&call, prefix, (fields, &items), &call.body)?;
     if is_dry_run {
-        let Preview { changes, refused, held } = request.preview(&call, items, acks).await?;
-        let refusals = refused.into_iter().map(|(key, error)| RefusedChange {
-            key: key.to_string(),
-            problem: Problem::from(error).view(None),
-        });
-        let held = held.into_iter().map(|it| RefusedChange { problem: it.view(), key: it.key });
-        return json(&DeploymentPreview { changes, refusals: held.chain(refusals).collect() });
+        let Preview { changes, refused } = request.preview(&call, items, acks).await?;
+        let refusals = refused
+            .into_iter()
+            .map(|(key, error)| RefusedChange { key, problem: Problem::from(error).view(None) });
+        return json(&DeploymentPreview { changes, refusals: refusals.collect() });
     }
     let (status, deployment, acks) = match request.execute(&call, items, acks).await? {
         Deployed::Now(deployment, acks) => (StatusCode::CREATED, deployment, acks),
         Deployed::Before(deployment, acks) => (StatusCode::OK, deployment, acks),
-        Deployed::Held(held) => return Ok(held.response()),
     };
     call.release_body();
     Ok(acks::wait(&call, acks, json_with_status(status, &deployment)?).await)

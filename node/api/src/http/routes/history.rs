@@ -8,7 +8,7 @@ pub(crate) mod retention;
 pub(crate) mod rollback;
 
 use http::StatusCode;
-use kvs_client::{self as api, Page, RestoreRequest, Revision, RevisionOp};
+use kvs_client::{self as api, Page, RestoreRequest, RevisionOp};
 use kvs_core::{Absence, Body, Key, Superseded, Timestamp, UnixMillis, UserId, Version, VersionId};
 use kvs_storage::records::{Cursor, Revision};
 use uuid::Uuid;
@@ -36,7 +36,7 @@ async fn page(
     key: &Key,
     after: Option<RevisionCursor>,
     limit: usize,
-) -> Result<Page<Revision>, Error> {
+) -> Result<Page<api::Revision>, Error> {
     let (of_key, oldest) = (key.clone(), call.database().oldest_revision());
     let reading = call.view(move |view| {
         let (mut page, mut last) = (None, None::<RevisionCursor>);
@@ -70,7 +70,10 @@ pub(crate) fn describe_list(operation: Description) -> Description {
         .summary("Lists the retained versions of a key, newest first")
         .query("limit", count(1, MAX_ITEMS), "The maximum number of versions (default: 100).")
         .query("after", text(), AFTER)
-        .answers::<Page<Revision>>(200, "The versions, newest first, including the current one.")
+        .answers::<Page<api::Revision>>(
+            200,
+            "The versions, newest first, including the current one.",
+        )
         .refuses(&[404])
 }
 
@@ -92,13 +95,13 @@ pub(crate) fn describe_restore(operation: Description) -> Description {
         .refuses(&[404, 412, 422])
 }
 
-fn item(revision: &Revision, now: UnixMillis) -> Revision {
+fn item(revision: &Revision, now: UnixMillis) -> api::Revision {
     let Revision { version, superseded } = revision;
     let value = match &version.body {
         Body::Value(value) => Some(value),
         _ => None,
     };
-    Revision {
+    api::Revision {
         uuid: version.uuid.uuid(),
         timestamp: version.timestamp.millis().0,
         origin: version.origin.node.uuid(),

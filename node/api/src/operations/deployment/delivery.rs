@@ -12,9 +12,6 @@ use super::{Shown, checked_prefix, describe, edges, find, holds, read, revert, w
 use crate::operations::acks::{AckParameters, Acks};
 use crate::operations::{Context, Error, history};
 
-/// How the versions of the releases begin that ignore holds.
-const WITHOUT_HOLDS: [&str; 4] = ["0.1.", "0.2.", "0.3.", "0.4."];
-
 /// The delivery of a deployment, by default of the current one. `verifies` also compares the keys with the current one.
 pub(crate) async fn status(
     context: &Context,
@@ -66,7 +63,7 @@ pub(crate) async fn status(
     Ok(Delivery {
         lacking_acks,
         reversals,
-        nodes_without_holds: nodes_without_holds(context, &nodes),
+        nodes_without_holds: Vec::new(),
         deployment: asked.map(|asked| describe(context, &prefix, asked)),
         current: deployed.current_id().map(str::to_owned),
         drifted: drift.as_ref().map(Option::is_some),
@@ -136,17 +133,6 @@ fn limits(context: &Context) -> DeploymentLimits {
         compression_level: Some(level),
         holds: true,
     }
-}
-
-/// Only the members of its own site tell a node their release.
-fn nodes_without_holds(context: &Context, members: &[NodeDelivery]) -> Vec<String> {
-    let Some(cluster) = context.node.cluster() else { return Vec::new() };
-    let view = cluster.failure_detector.view();
-    let is_older = |member: &&NodeDelivery| {
-        let known = view.nodes.iter().find(|known| known.info.node.uuid() == member.id);
-        known.is_some_and(|known| WITHOUT_HOLDS.iter().any(|it| known.info.release.starts_with(it)))
-    };
-    members.iter().filter(is_older).map(|member| member.name.clone()).collect()
 }
 
 /// The ids of a deployment and of those that were made on top of it. `list` is sorted newest first.

@@ -4,12 +4,12 @@ use kvs_client::{
     Deployment, DeploymentChange, DeploymentKind, DeploymentRequest, DeploymentWriter, LastStage,
     MAX_NAME_BYTES,
 };
-use kvs_core::{Format, Key, Prefix, Right, Timestamp, UnixMillis};
+use kvs_core::{Key, Prefix, Right, Timestamp, UnixMillis};
 use kvs_runtime::database::deployments::DeployedPrefix;
 use kvs_storage::local;
 use kvs_storage::records::deployments::StoredEntry;
 
-use super::holds::{self, Held};
+use super::holds;
 use super::plan::{Known, Plan, Source, Step};
 use super::records::Prepared;
 use super::reversals::{Inquiry, Reversals};
@@ -39,15 +39,12 @@ pub(crate) enum Deployed {
     Now(Deployment, Acks),
     /// By an earlier request with the same content.
     Before(Deployment, Acks),
-    /// Nothing was written. [`Error`] is released, and cannot get a variant for this.
-    Held(Held),
 }
 
 /// What a deployment would do.
 pub(crate) struct Preview {
     pub(crate) changes: Vec<DeploymentChange>,
-    pub(crate) refused: Vec<(Key, Error)>,
-    pub(crate) held: Vec<Held>,
+    pub(crate) refused: Vec<(String, Error)>,
 }
 
 impl Request {
@@ -59,9 +56,6 @@ impl Request {
         body: &[u8],
     ) -> Result<Self, Error> {
         let prefix = checked_prefix(context, prefix, &[Right::Read, Right::Write])?;
-        if context.database().writer().format() < Format::Four {
-            return Err(Error::NeedsUpgrade("deployments"));
-        }
         check_fields(&fields)?;
         let kind = kind_of(&fields, !items.intents().is_empty())?;
         let whole = Prefix::Under(prefix.clone());
@@ -88,16 +82,17 @@ impl Request {
         let refusals =
             write::dry_run(context, atomic.intents(), &atomic.together(context).await?).await?;
         let mut shown = if self.is_revert() { ShownValues::of(context) } else { ShownValues(0) };
-        let (mut changes, mut refused) = (Vec::new(), Vec::new());
+        let mut refused = holds::refusals(&self.prefix, &reversals.report);
+        let mut changes = Vec::new();
         for ((step, refusal), intent) in plan.steps.into_iter().zip(refusals).zip(atomic.intents())
         {
             let Step { change, before, restored, failed } = step;
-            refused.extend(refusal.or(failed).map(|error| (intent.key.clone(), error)));
+            refused.extend(refusal.or(failed).map(|error| (intent.key.to_string(), error)));
             let [before, after] = [before, restored].map(|version| shown.take(&version?));
             let (key, action) = (change.key, change.action);
             changes.push(DeploymentChange { key, action, uuid: None, before, after });
         }
-        Ok(Preview { changes, refused, held: holds::refusals(&self.prefix, &reversals.report) })
+        Ok(Preview { changes, refused })
     }
 
     pub(crate) async fn execute(
@@ -109,7 +104,7 @@ impl Request {
         let written = match self.prepare(context, items).await {
             Ok(prepared) => {
                 match holds::refusals(&self.prefix, &prepared.reversals.report).into_iter().next() {
-                    Some(held) => return Ok(Deployed::Held(held)),
+                    Some((_, held)) => return Err(held),
                     None => self.write(context, prepared, acks).await,
                 }
             }

@@ -1,7 +1,7 @@
 //! Compares deployments with earlier rollbacks and undos, and keeps out the values of those that have a hold.
 //!
-//! The node decides this, so that it binds every program that deploys, also those of earlier releases. Rollbacks, undos and
-//! direct writes are never refused and end no hold: they are what a person does in an emergency.
+//! The node decides this, so that it binds every program that deploys. Rollbacks, undos and direct writes are never
+//! refused and end no hold: they are what a person does in an emergency.
 
 use std::collections::BTreeMap;
 
@@ -18,12 +18,6 @@ use super::reversals::{planned_facts, present_facts};
 use super::{check_may_manage, checked_prefix, delete_record, read};
 use crate::operations::write::{Atomic, Intent};
 use crate::operations::{Context, Error, history};
-
-/// A key that a deployment may not write, and the reason as clients receive it.
-pub(crate) struct Held {
-    pub(crate) key: String,
-    pub(crate) reason: String,
-}
 
 /// See [`ReversalReport`]. `earlier` is sorted newest first. This does not check permissions.
 pub(super) fn judge<'a>(
@@ -79,7 +73,7 @@ fn fate(
 }
 
 /// A refusal for each key that a hold keeps out.
-pub(super) fn refusals(prefix: &Key, report: &ReversalReport) -> Vec<Held> {
+pub(super) fn refusals(prefix: &Key, report: &ReversalReport) -> Vec<(String, Error)> {
     let mut reasons = BTreeMap::new();
     for hold in report.reversed.iter().filter(|it| it.held) {
         let Reversal { id, kind, timestamp, author, author_name, keys, .. } = hold;
@@ -97,7 +91,7 @@ pub(super) fn refusals(prefix: &Key, report: &ReversalReport) -> Vec<Held> {
             });
         }
     }
-    reasons.into_iter().map(|(key, reason)| Held { key, reason }).collect()
+    reasons.into_iter().map(|(key, reason)| (key, Error::Held(reason))).collect()
 }
 
 /// What these changes would mean, for a caller who may only read. Such a caller cannot request a dry run.

@@ -6,7 +6,7 @@ use kvs_client::{ChangeAction, DeploymentKind, DeploymentState};
 use kvs_core::Condition;
 use kvs_runtime::database::deployments::DeployedPrefix;
 use kvs_storage::records::deployments::{
-    Basis, Current, DeploymentRecords, Entry, IntentRecord, Provenance, StoredEntry, StoredIntent,
+    Basis, Current, DeploymentRecords, Entry, IntentRecord, StoredEntry, StoredIntent,
 };
 use kvs_storage::writer::Write;
 
@@ -78,9 +78,7 @@ impl Prepared<'_> {
         let changes: Vec<_> = plan.steps.iter().map(|step| &step.change).collect();
         writes.push(write_record(context, names.changes(id)?, &changes, always())?);
         writes.extend(self.reversals.records(context, self.request)?);
-        let reverses = self.reversals.report.reversed.iter().map(|it| it.id.clone()).collect();
-        let provenance = Provenance { writer: fields.writer.clone(), reverses };
-        let intent = IntentRecord { intent, provenance, instances: fields.instances.clone() };
+        let intent = IntentRecord { intent, instances: fields.instances.clone() };
         writes.push(write_record(context, names.intent(id)?, &intent, always())?);
         if *kind != DeploymentKind::Commit {
             let current = Current { prefix: prefix.to_string(), id: Some(id.clone()), builds_on };
@@ -162,6 +160,8 @@ impl Prepared<'_> {
             stage: fields.stage.clone().or_else(|| self.values().source()?.intent.stage.clone()),
             last_stage: fields.last_stage.clone(),
             basis: Some(basis),
+            writer: fields.writer.clone(),
+            reverses: self.reversals.report.reversed.iter().map(|it| it.id.clone()).collect(),
         }
     }
 

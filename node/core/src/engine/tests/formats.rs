@@ -43,27 +43,42 @@ fn one_upgrade_raises_the_format_to_the_newest_that_every_member_reads() {
     }
 }
 
-/// As if two clusters were founded apart, and one of them remained.
-#[test]
-fn a_member_whose_format_is_behind_is_raised_even_to_the_latest_one() {
+/// Node 2 greets the engine as a member that writes this format.
+fn greet_in_format(engine: &mut Engine, host: &mut Empty, format: u8) {
+    let membership = engine.members.summary();
+    let watermarks = engine.tracker.watermarks(Timestamp::MIN);
+    let hello = Hello { membership, format, watermarks, ..*hello(2, Phase::Serving, at(1).wall) };
+    let request = PeerRequest::Hello(Box::new(hello));
+    engine.step(Input::Request { peer: node(2), request }, at(1), 0, host);
+}
+
+/// A founder that writes format 2, and has admitted node 2.
+fn member_in_format_2() -> (Engine, Empty) {
     let (mut engine, mut host) = founder();
     host.raised = Some(Format::Two);
-    for (format, written) in [(2, 0), (1, 1)] {
-        let request = PeerRequest::Join(hello(2, Phase::Uninitialized, at(1).wall));
-        engine.step(Input::Request { peer: node(2), request }, at(1), 0, &mut host);
-        let summary = engine.members.summary();
-        let watermarks = engine.tracker.watermarks(Timestamp::MIN);
-        let hello = Hello {
-            membership: summary,
-            format,
-            watermarks,
-            ..*hello(2, Phase::Serving, at(1).wall)
-        };
-        let request = PeerRequest::Hello(Box::new(hello));
-        engine.step(Input::Request { peer: node(2), request }, at(1), 0, &mut host);
-        engine.step(Input::UpgradeFormat, at(2), 0, &mut host);
+    let request = PeerRequest::Join(hello(2, Phase::Uninitialized, at(1).wall));
+    engine.step(Input::Request { peer: node(2), request }, at(1), 0, &mut host);
+    (engine, host)
+}
+
+#[test]
+fn the_format_is_recorded_unasked_for_a_member_that_is_behind_and_only_once() {
+    let (mut engine, mut host) = member_in_format_2();
+    for (format, written) in [(2, 0), (1, 1), (1, 1)] {
+        greet_in_format(&mut engine, &mut host, format);
         assert_eq!(host.raises, written, "the other one is in format {format}");
     }
+}
+
+#[test]
+fn a_node_with_a_full_disk_records_the_format_once_it_has_space() {
+    let (mut engine, mut host) = member_in_format_2();
+    engine.step(Input::Disk(Some(DiskFault::Full)), at(1), 0, &mut host);
+    greet_in_format(&mut engine, &mut host, 1);
+    assert_eq!(host.raises, 0);
+    engine.step(Input::Disk(None), at(2), 0, &mut host);
+    greet_in_format(&mut engine, &mut host, 1);
+    assert_eq!(host.raises, 1);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::site::SiteName;
-use crate::wire::{Forwarded, GatewayReport, Health, Heartbeat, LinkState, PROTOCOL, older};
+use crate::wire::{Forwarded, GatewayReport, Health, Heartbeat, LinkState};
 
 fn site(name: &str) -> SiteName {
     name.parse().unwrap()
@@ -61,8 +61,7 @@ fn even_an_unused_store_does_not_give_way_over_a_link() {
     let (mut engine, mut host) = gateway();
     host.is_unused = true;
     let membership = MemberRecords::from_iter([joined(9)]).summary();
-    let hello =
-        Hello { header: PROTOCOL.into(), membership, ..*hello(9, Phase::Serving, at(1).wall) };
+    let hello = Hello { membership, ..*hello(9, Phase::Serving, at(1).wall) };
     let request = PeerRequest::Hello(Box::new(hello));
     engine.step(Input::Request { peer: node(9), request }, at(1), 0, &mut host);
     run_until(&mut engine, &mut host, 4);
@@ -70,11 +69,6 @@ fn even_an_unused_store_does_not_give_way_over_a_link() {
     let links = engine.status(at(4)).links;
     assert!(links[0].state.error().unwrap().contains("founded apart"));
     assert!(links[0].state.allows_rejoin());
-    let mut of_older_node = links[0].clone();
-    older::encode(&mut of_older_node);
-    assert!(matches!(of_older_node.state, LinkState::Down(_)));
-    older::decode(&mut of_older_node);
-    assert_eq!(of_older_node, links[0]);
 }
 
 #[test]
@@ -103,19 +97,6 @@ fn a_site_behind_a_busy_link_stays_reachable_until_the_link_fails() {
     let closed = LinkEvent::Closed { peer: node(9), error: "silent".into() };
     engine.step(Input::Link(closed), at(40), 0, &mut host);
     assert_eq!(engine.site_to_forget(&site("sin"), at(40)), Ok(vec![node(5)]));
-}
-
-#[test]
-fn other_sites_learn_that_a_member_has_returned_to_an_earlier_release() {
-    let (mut engine, mut host) = gateway();
-    join(&mut engine, &mut host, 2);
-    let membership = host.members.summary();
-    let watermarks = engine.tracker.watermarks(Timestamp::MIN);
-    let hello =
-        Hello { newest_format: 1, watermarks, membership, ..*hello(2, Phase::Serving, at(2).wall) };
-    let request = PeerRequest::Hello(Box::new(hello));
-    engine.step(Input::Request { peer: node(2), request }, at(2), 0, &mut host);
-    assert_eq!(host.members.node(node(2)).unwrap().newest_format, 1);
 }
 
 #[test]

@@ -1,13 +1,12 @@
 //! Founding a cluster, meeting another store, and staying out after leaving.
 
 use super::*;
-use crate::wire::{HelloHeader, PROTOCOL};
+use crate::wire::HelloHeader;
 
-/// The hello of a node of this release, which is the only member of its cluster if it has data.
+/// The hello of a node that is the only member of its cluster if it has data.
 fn hello_of(id: u8, phase: Phase, now: Now) -> Hello {
     let members: MemberRecords = phase.has_data().then(|| joined(id)).into_iter().collect();
-    let header = HelloHeader { newest_protocol: PROTOCOL, ..HelloHeader::default() };
-    Hello { header, membership: members.summary(), ..*hello(id, phase, now.wall) }
+    Hello { membership: members.summary(), ..*hello(id, phase, now.wall) }
 }
 
 fn greet(engine: &mut Engine, host: &mut Empty, hello: Hello, now: Now) -> Vec<Effect> {
@@ -74,27 +73,6 @@ fn only_a_store_without_writes_of_clients_gives_way_to_another() {
         assert_eq!(start_over(effects).map(|start_over| start_over.cause), cause);
         assert!(engine.status(at(1)).peers[0].is_founded_apart);
     }
-}
-
-#[test]
-fn a_node_of_an_earlier_release_never_gets_the_hello_of_another_store() {
-    let (mut engine, mut host) = founder();
-    let request = PeerRequest::Hello(Box::new(Hello {
-        header: 3.into(),
-        ..hello_of(2, Phase::Serving, at(1))
-    }));
-    let inputs = [
-        Input::EarlierRelease(node(2)),
-        Input::Reachable(node(2)),
-        Input::Request { peer: node(2), request },
-        Input::Tick,
-    ];
-    let steps = (1..).zip(inputs).map(|(n, input)| engine.step(input, at(5 * n), 0, &mut host));
-    let sent = |effect: &Effect| matches!(effect, Effect::SendRequest { .. } | Effect::Respond(_));
-    let sent: Vec<Effect> = steps.flatten().filter(sent).collect();
-    let is_refusal =
-        matches!(sent[..], [Effect::Respond(PeerResponse::Refused(Refusal::Unreadable(_)))]);
-    assert!(is_refusal, "{sent:?}");
 }
 
 #[test]

@@ -18,7 +18,7 @@ pub(super) struct Greeting {
     pub(super) site: SiteName,
     /// Why the sender accepts no link now.
     pub(super) refusal: Option<String>,
-    /// Release 0.2 sends none.
+    /// Release 0.2 sends none, and has to get as far as the hello to be told its upgrade step.
     #[serde(default)]
     pub(super) presence: Presence,
 }

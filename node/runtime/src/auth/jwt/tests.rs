@@ -16,6 +16,7 @@ fn claims() -> Claims {
         iat: UnixSeconds(1000),
         exp: UnixSeconds(4600),
         jti: TokenId::new(Uuid::from_u128(2)),
+        groups: None,
     }
 }
 

@@ -329,9 +329,7 @@ impl Driver {
                     handle.input(Input::Response { request_id, response }).await;
                 });
             }
-            Effect::Follow { peer, position, with_intervals } => {
-                self.follow(peer, position, with_intervals);
-            }
+            Effect::Follow { peer, position } => self.follow(peer, position),
             Effect::Unfollow { peer } => {
                 if let Some((_, end)) = self.streams.remove(&peer) {
                     end.cancel();
@@ -372,13 +370,13 @@ impl Driver {
     }
 
     /// Replaces an earlier stream of the same log.
-    fn follow(&mut self, peer: NodeId, position: LogPosition, with_intervals: bool) {
+    fn follow(&mut self, peer: NodeId, position: LogPosition) {
         self.streams_opened += 1;
         let stream = StreamId { peer, number: self.streams_opened };
         let end = CancellationToken::new();
         let watermarks = self.engine.peer_check(&self.host).watermarks;
         let (connections, handle) = (self.connections.clone(), self.handle.clone());
-        let request = StreamRequest { watermarks, position, with_intervals };
+        let request = StreamRequest { watermarks, position };
         let following = log_stream::follow(connections, stream, request, handle);
         self.spawn(end.clone().run_until_cancelled_owned(following));
         if let Some((_, earlier)) = self.streams.insert(peer, (stream, end)) {

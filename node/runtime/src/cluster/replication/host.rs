@@ -333,7 +333,8 @@ impl<C: Commit> Host for NodeHost<C> {
         identity.cluster = Some(self.cluster);
         let (mut clock, mut horizon) = (Timestamp::MIN, Timestamp::MIN);
         let is_empty = self.digest.root().is_some_and(|root| root.count == 0);
-        let format = if is_empty { format } else { self.commit.format() };
+        let format =
+            if is_empty { format.max(Format::OLDEST_WRITTEN) } else { self.commit.format() };
         if let Some(admission) = admission {
             identity.digest_key = DigestKey::new(admission.digest_key);
             (clock, horizon) = (admission.watermarks.clock, admission.watermarks.purge_horizon);

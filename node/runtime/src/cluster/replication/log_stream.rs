@@ -1,9 +1,9 @@
 //! Log streams: each node follows the logs of its peers, so that a write reaches them within
 //! milliseconds. [`follow`] is the receiving side, [`serve`] the sending one.
 //!
-//! Each message of the reply to a [`StreamRequest`] is a [`Frame`] after the byte [`FRAME`], or
-//! [`FRAME_WITH_INTERVAL`] if the request asks for intervals. If the follower is refused, the only message is the
-//! [`Refusal`] after the byte [`REFUSED`]. A gateway adds [`Forwarded`] messages after the byte [`FORWARDED`].
+//! Each message of the reply to a [`StreamRequest`] is a [`Frame`] after the byte [`FRAME`]. If the follower is refused,
+//! the only message is the [`Refusal`] after the byte [`REFUSED`]. A gateway adds [`Forwarded`] messages after the byte
+//! [`FORWARDED`].
 
 use std::future::ready;
 use std::sync::Arc;
@@ -26,12 +26,10 @@ use tokio::time::Instant;
 
 use super::PeerConnections;
 use super::driver::{EngineHandle, EngineSnapshot, StreamId};
-use super::metrics::Follower;
 use crate::database::Database;
 
-const FRAME: u8 = 0;
 const REFUSED: u8 = 1;
-const FRAME_WITH_INTERVAL: u8 = 2;
+const FRAME: u8 = 2;
 const FORWARDED: u8 = 3;
 
 /// Interval of frames while there is nothing new. They show that the stream works, and where the log
@@ -109,10 +107,8 @@ async fn receive(
         let message = message?;
         let malformed = || PeerError::Malformed("a message of a log stream".into());
         let message = match message.split_first() {
-            Some((&kind @ (FRAME | FRAME_WITH_INTERVAL), content)) => {
-                let decode =
-                    if kind == FRAME { Frame::decode } else { Frame::decode_with_interval };
-                LogMessage::Frame(Box::new(decode(content).map_err(|_wire| malformed())?))
+            Some((&FRAME, content)) => {
+                LogMessage::Frame(Box::new(Frame::decode(content).map_err(|_wire| malformed())?))
             }
             Some((&FORWARDED, content)) => {
                 LogMessage::Forwarded(Forwarded::decode(content).map_err(|_wire| malformed())?)
@@ -153,7 +149,6 @@ pub fn serve(
     database: Arc<Database>,
     engine: &EngineHandle,
     peer: NodeId,
-    follower: Follower,
     request: &[u8],
 ) -> Result<BoxStream<'static, Result<Bytes, ErrorReply>>, ErrorReply> {
     let request = StreamRequest::decode(request).map_err(|_wire| {
@@ -171,11 +166,9 @@ pub fn serve(
     });
     let sender = LogSender {
         position: database.log_position(request.position),
-        with_intervals: request.with_intervals,
         committed: database.writer().committed(),
         database,
         snapshot,
-        follower,
         // The first heartbeat is due at once: it shows that the stream works.
         heartbeat_at: Instant::now(),
     };
@@ -209,12 +202,10 @@ fn message(kind: u8, content: Vec<u8>) -> Bytes {
 struct LogSender {
     database: Arc<Database>,
     snapshot: watch::Receiver<EngineSnapshot>,
-    follower: Follower,
     /// The end of this node's log.
     committed: watch::Receiver<u64>,
     /// The follower was sent the log up to here.
     position: u64,
-    with_intervals: bool,
     heartbeat_at: Instant,
 }
 
@@ -222,8 +213,6 @@ impl LogSender {
     /// The next frame, once there is something new or a heartbeat is due. Nothing once this node
     /// stops or has no data any more.
     async fn next(mut self) -> Result<Option<(Bytes, Self)>, ErrorReply> {
-        // The transport asks for the next message only after it has sent the previous one.
-        self.follower.record_sent(self.position);
         let database = self.database.clone();
         loop {
             let grown = database.recent_writes().grown();
@@ -245,14 +234,8 @@ impl LogSender {
                     interval,
                 };
                 self.heartbeat_at = Instant::now() + until_heartbeat(frame.wall);
-                let message = if self.with_intervals {
-                    message(FRAME_WITH_INTERVAL, frame.encode_with_interval())
-                } else {
-                    message(FRAME, frame.encode())
-                };
-                return Ok(Some((message, self)));
+                return Ok(Some((message(FRAME, frame.encode()), self)));
             }
-            self.follower.record_sent(reached);
             if reached < *self.committed.borrow() {
                 continue;
             }

@@ -4,15 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::account::{
-    AccountPath, AccountRecord, Directory, Group, GroupMembership, Name, Revocation, Revoked,
-    Token, TokenDetails, User, decode, encode, may_change,
+    AccountPath, AccountRecord, Directory, Group, GroupMembership, Name, Revocation, Revoked, User,
+    decode, encode, may_change,
 };
 use kvs_core::audit::Subject;
 use kvs_core::decide::{Condition, Expiry, Rejection};
 use kvs_core::fields::{Edited, Field};
 use kvs_core::{
-    Body, Command, ContentType, GroupId, Key, RecordId, ScopeSet, UnixMillis, UserId, Value,
-    VersionId,
+    Body, Command, ContentType, GroupId, RecordId, ScopeSet, UnixMillis, UserId, Value, VersionId,
 };
 use kvs_storage::caller::Caller;
 use kvs_storage::writer::{Write, WriteError};
@@ -348,31 +347,13 @@ pub(super) fn put(
     condition: Condition,
     now: UnixMillis,
 ) -> Result<Write, AccountError> {
-    Ok(put_encoded(encode(record)?, record.expires_at(), condition, now))
-}
-
-/// As [`put`], for the record of a token with its further members.
-pub(super) fn put_token(
-    token: &Token,
-    details: &TokenDetails,
-    condition: Condition,
-    now: UnixMillis,
-) -> Result<Write, AccountError> {
-    Ok(put_encoded(details.encode(token)?, Some(token.expires_at.millis()), condition, now))
-}
-
-fn put_encoded(
-    (key, body): (Key, Vec<u8>),
-    expires_at: Option<UnixMillis>,
-    condition: Condition,
-    now: UnixMillis,
-) -> Write {
+    let (key, body) = encode(record)?;
     let body = Body::Value(Value::plain(ContentType::JSON, body.into()));
     let left = |at: UnixMillis| Duration::from_millis(at.0.saturating_sub(now.0));
-    let expiry = expires_at.map_or(Expiry::Never, |at| Expiry::After(left(at)));
+    let expiry = record.expires_at().map_or(Expiry::Never, |at| Expiry::After(left(at)));
     let uuid = VersionId::new(Uuid::new_v4());
     let command = Command::Put { body, expiry, condition, uuid, author: None };
-    Write { record: RecordId::value(key), command }
+    Ok(Write { record: RecordId::value(key), command })
 }
 
 pub(super) fn delete(place: &AccountPath) -> Result<Write, AccountError> {

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::UnixMillis;
-use kvs_core::account::{Directory, Token, TokenDetails};
+use kvs_core::account::{AccountRecord, Directory, Token};
 use kvs_core::decide::Condition;
 use kvs_core::token::{LASTING, UnixSeconds};
 use kvs_storage::caller::AuthenticatedUser;
 
-use super::change::put_token;
+use super::change::put;
 use super::{AccountAdmin, AccountError};
 use crate::auth::apart;
 use crate::node::Node;
@@ -38,9 +38,8 @@ async fn record(node: &Arc<Node>, mut uses: Vec<AuthenticatedUser>) -> Result<()
     let authenticator = database.authenticator();
     let records = uses.iter().filter_map(|user| due_record(&authenticator.directory(), user, now));
     let writes = records.map(|token| {
-        let groups = authenticator.login_groups(token.id);
-        let details = TokenDetails { groups, last_used: Some(UnixSeconds::of(now)) };
-        put_token(&token, &details, Condition::Always, now)
+        let used = Token { last_used: Some(UnixSeconds::of(now)), ..token };
+        put(&AccountRecord::Token(used), Condition::Always, now)
     });
     let writes = writes.collect::<Result<Vec<_>, _>>()?;
     if writes.is_empty() { Ok(()) } else { AccountAdmin::for_node(node).write(writes).await }
@@ -49,11 +48,11 @@ async fn record(node: &Arc<Node>, mut uses: Vec<AuthenticatedUser>) -> Result<()
 /// `None` if the record is up to date, or the token has ended since its use.
 fn due_record(directory: &Directory, user: &AuthenticatedUser, now: UnixMillis) -> Option<Token> {
     let claims = &user.claims;
-    let recorded = directory.token_details(claims.jti).last_used;
+    let record = directory.token(claims.jti, now);
+    let recorded = record.and_then(|token| token.last_used);
     let is_due = recorded.is_none_or(|at| apart(at.millis(), now) >= PRECISION);
     let is_valid = now < claims.exp.millis() && directory.rights(&user.kid, claims, now).is_ok();
-    let record = || directory.token(claims.jti, now).cloned().unwrap_or_else(|| recreated(user));
-    (is_due && is_valid).then(record)
+    (is_due && is_valid).then(|| record.cloned().unwrap_or_else(|| recreated(user)))
 }
 
 /// A restore loses the records of later tokens, which keep working.
@@ -67,5 +66,7 @@ fn recreated(AuthenticatedUser { claims, kid, .. }: &AuthenticatedUser) -> Token
         // The claims of a lasting token have no start.
         issued_at: claims.iat.max(UnixSeconds(claims.exp.0.saturating_sub(LASTING.as_secs()))),
         expires_at: claims.exp,
+        groups: claims.groups.clone(),
+        last_used: None,
     }
 }

@@ -7,15 +7,15 @@ use std::time::Duration;
 use kvs_client::RevokedTokens;
 use kvs_core::account::{
     AccountPath, AccountRecord, Directory, KeyId, MissingScope, Name, Revocation, Revoked,
-    SigningKey, Token, TokenDetails, User, may_change,
+    SigningKey, Token, User, may_change,
 };
 use kvs_core::decide::Condition;
-use kvs_core::token::{AllClaims, Claims, LASTING, Lifetimes, UnixSeconds, is_lasting};
+use kvs_core::token::{Claims, LASTING, Lifetimes, UnixSeconds, is_lasting};
 use kvs_core::{GroupId, Right, Scope, ScopeSet, Timestamp, TokenId, UnixMillis, UserId};
 use kvs_storage::writer::Write;
 use uuid::Uuid;
 
-use super::change::{delete, find_user, put, put_token};
+use super::change::{delete, find_user, put};
 use super::{AccountAdmin, AccountError};
 use crate::auth::ISSUER;
 use crate::node::Node;
@@ -139,15 +139,15 @@ impl AccountAdmin<'_> {
             kid: key.kid.clone(),
             issued_at: iat,
             expires_at: exp,
+            groups: groups.clone(),
+            last_used: None,
         };
         // A start from a clock that was ahead would invalidate the token once that clock is corrected.
         let iat = if is_lasting(iat, exp) { UnixSeconds(0) } else { iat };
         let (iss, aud) = (ISSUER.to_owned(), cluster_keys.cluster.to_string());
-        let claims = Claims { iss, aud, sub: user.id, scopes, iat, exp, jti: record.id };
-        let claims = AllClaims { claims, groups };
+        let claims = Claims { iss, aud, sub: user.id, scopes, iat, exp, jti: record.id, groups };
         let token = cluster_keys.sign(key, &claims).ok_or(AccountError::NoKey)?;
-        let details = TokenDetails { groups: claims.groups, ..TokenDetails::default() };
-        let write = put_token(&record, &details, Condition::Absent, now)?;
+        let write = put(&AccountRecord::Token(record.clone()), Condition::Absent, now)?;
         Ok((CreatedToken { token, record }, write))
     }
 
@@ -201,7 +201,7 @@ impl AccountAdmin<'_> {
                 .filter_map(|token| Some(directory.user_by_id(token.user, now)?.name.to_string()));
             (ids.collect::<Vec<_>>(), issued_for.collect::<BTreeSet<_>>())
         };
-        // Releases up to 0.4 know no generations.
+        // This deletes their records, and also ends a token whose generation has not arrived here.
         for part in ids.chunks(REVOKED_AT_ONCE) {
             self.revoke_ids(part).await?;
         }

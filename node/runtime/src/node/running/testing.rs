@@ -4,7 +4,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use kvs_config::Settings;
-use kvs_core::Format;
 use kvs_storage::store::Store;
 use kvs_system::data_dir::DataLock;
 use kvs_system::time::ManualClock;
@@ -18,7 +17,7 @@ impl Running {
         let (lock, clock) = (DataLock::take(dir).unwrap(), ManualClock::at(1_000_000));
         let (settings, client) = (settings(dir), ([127, 0, 0, 1], 0).into());
         let (backups, clock) = (Backups::new(&settings, None).unwrap(), Arc::new(clock));
-        Self::start_on(store, backups, lock, settings, clock, client, Format::NEWEST).unwrap()
+        Self::start_on(store, backups, lock, settings, clock, client).unwrap()
     }
 }
 

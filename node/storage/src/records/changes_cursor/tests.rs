@@ -1,4 +1,3 @@
-use kvs_core::Format;
 use kvs_core::engine::Coverage;
 use kvs_core::members::Handover;
 use kvs_core::seen::Interval;
@@ -25,7 +24,6 @@ fn member(node: NodeId, last: u64) -> Present {
         node,
         coverage: Some(Coverage { seen: seen.into(), known, ..Coverage::default() }),
         accepted: None,
-        format: Format::NEWEST,
         position: LocalPosition { log_epoch, sequence: 2, expired: at(30) },
         purge_horizon: Timestamp::MIN,
     }
@@ -53,9 +51,15 @@ fn cursors_of_the_first_release_are_positions_on_their_own_node() {
 }
 
 #[test]
-fn a_cursor_has_only_the_parts_that_all_nodes_of_its_format_accept() {
-    let parts = |format| ChangesCursor::end(&Present { format, ..member(NODE, 9) }).parts().len();
-    assert_eq!([Format::Two, Format::Three, Format::Four].map(parts), [3, 4, 6]);
+fn cursors_of_formats_2_and_3_go_on_where_they_did() {
+    let (present, parts) = (member(NODE, 9), reader().parts());
+    assert_eq!(parts.len(), 6);
+    for (count, changes_nodes) in [(3, false), (4, true)] {
+        let old: Vec<&[u8]> = parts[..count].iter().map(Vec::as_slice).collect();
+        let cursor = ChangesCursor::from_parts(&old).unwrap();
+        assert!(cursor.clone().resume(Some(present.position), &present).is_some());
+        assert_eq!(cursor.resume(None, &member(OTHER, 9)).is_some(), changes_nodes);
+    }
 }
 
 #[test]

@@ -30,6 +30,10 @@ pub struct StoredIntent {
     pub last_stage: Option<LastStage>,
     /// Release 0.3 has recorded none.
     pub basis: Option<Basis>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub writer: Option<DeploymentWriter>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reverses: Vec<String>,
 }
 
 /// The whole record of an intent. Only a rollout that continues reads the needs, and lists of deployments skip them.
@@ -37,19 +41,8 @@ pub struct StoredIntent {
 pub struct IntentRecord {
     #[serde(flatten)]
     pub intent: StoredIntent,
-    #[serde(flatten)]
-    pub provenance: Provenance,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub instances: BTreeMap<String, InstanceNeed>,
-}
-
-/// The fields of an intent that only describe its deployment to clients. Release 0.4 has recorded none of them.
-#[derive(Debug, Default, Serialize, Deserialize)]
-pub struct Provenance {
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub writer: Option<DeploymentWriter>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub reverses: Vec<String>,
 }
 
 /// The versions that a deployment has found. Its time does not identify them, since other nodes write concurrently.
@@ -130,10 +123,6 @@ impl View<'_> {
         Ok(record.map_or_default(|record| record.instances))
     }
 
-    pub fn provenance(&self, prefix: &Key, id: &str) -> Result<Provenance, StoreError> {
-        Ok(self.parsed(&DeploymentRecords::of(prefix).intent(id)?)?.unwrap_or_default())
-    }
-
     /// For a deployment of release 0.3, this is what its entry implies.
     pub(super) fn intent_of(
         &self,
@@ -152,6 +141,8 @@ impl View<'_> {
             stage: None,
             last_stage: None,
             basis: None,
+            writer: None,
+            reverses: Vec::new(),
         })
     }
 

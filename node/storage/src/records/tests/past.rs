@@ -330,20 +330,3 @@ fn an_erasure_that_the_last_run_ignored_is_followed_and_its_record_is_purged_in_
     node.purge_older_than(0);
     assert_eq!(node.view().row(&recorded).unwrap(), None);
 }
-
-#[test]
-fn the_last_version_up_to_a_time_is_found_among_current_and_older_ones() {
-    let mut node = Fixture::new();
-    let ids = [2_000, 3_000].map(|now| {
-        node.now = now;
-        node.put_number("a", now, Expiry::Never);
-        let moment = Moment { at: UnixMillis(now), oldest: UnixMillis(0) };
-        node.view().past(&record("a"), moment).unwrap().unwrap().unwrap().uuid
-    });
-    let last = |key, at| node.view().last_version_id(&record(key), UnixMillis(at)).unwrap();
-    assert_eq!(
-        [1_999, 2_000, 2_999, 3_000].map(|at| last("a", at)),
-        [None, Some(ids[0]), Some(ids[0]), Some(ids[1])]
-    );
-    assert_eq!(last("z", 3_000), None);
-}

@@ -3,8 +3,6 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use kvs_core::Format;
-
 use super::*;
 
 impl Present {
@@ -17,7 +15,6 @@ impl Present {
             node: local::identity(store).unwrap().unwrap().node,
             coverage: None,
             accepted: None,
-            format: Format::NEWEST,
             position: LocalPosition { log_epoch: 1, sequence, expired },
             purge_horizon: local::purge_horizon(store).unwrap().unwrap_or_default(),
         }

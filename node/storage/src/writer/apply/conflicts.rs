@@ -4,7 +4,7 @@
 
 use kvs_core::conflict::Conflict;
 use kvs_core::record_kind::{Conflicts, RecordKind};
-use kvs_core::{Format, MergeOutcome, RecordId, UnixMillis, Version, merge};
+use kvs_core::{MergeOutcome, RecordId, UnixMillis, Version, merge};
 
 use super::staging::Current;
 use super::{Applier, Arrival, Group};
@@ -22,7 +22,7 @@ impl Applier {
     ) {
         // An initial sync sends the history of a key after its current version. Those conflicts are known.
         let is_history = current.last_received.is_some_and(|last| received.rank() <= last);
-        if self.format < Format::Three || !group.space.allows_writes() || is_history {
+        if !group.space.allows_writes() || is_history {
             return;
         }
         if let Some(noted) = group.conflicts.get_mut(key) {

@@ -150,7 +150,7 @@ impl Applier {
         Ok(!erased.is_empty())
     }
 
-    /// The record of a conflict is replicated, so it takes a tombstone. That also reaches nodes of earlier releases.
+    /// The record of a conflict is replicated, so it takes a tombstone.
     fn erase_conflict(
         &mut self,
         group: &mut Group<'_>,

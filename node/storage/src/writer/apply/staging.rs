@@ -4,7 +4,7 @@ use bytes::{Bytes, BytesMut};
 use kvs_core::codec::{self, LocalFields, RevisionId, RowHead};
 use kvs_core::digest::{DigestItem, VersionRef};
 use kvs_core::seen::Interval;
-use kvs_core::{Body, Format, Head, Kind, Rank, RecordId, Superseded, Timestamp, Version};
+use kvs_core::{Body, Head, Rank, RecordId, Superseded, Timestamp, Version};
 
 use super::revision_list::{self, Entry};
 use super::{AcceptedVersion, Applier, Arrival, Group};
@@ -186,8 +186,7 @@ impl Applier {
         reason: Superseded,
         encoded: Option<[&[u8]; 2]>,
     ) {
-        // Earlier releases would never delete the revisions of metadata.
-        if record.kind == Kind::Meta && self.format < Format::Four || record.key.is_system() {
+        if record.key.is_system() {
             return;
         }
         entry.insert_into(revisions);

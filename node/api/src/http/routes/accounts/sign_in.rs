@@ -67,12 +67,10 @@ pub(crate) fn describe_exchange(operation: Description) -> Description {
 /// `DELETE /api/sign-in`. It needs no scope. Other tokens may be shared, so they cannot end themselves.
 pub(crate) async fn end(call: Call) -> HandlerResult {
     call.query.finish()?;
-    let token = call.caller.authenticated().map(|user| user.claims.jti);
-    let token = token.filter(|id| call.database().authenticator().login_groups(*id).is_some());
-    let token =
-        token.ok_or_else(|| Error::Content("the token is not from a sign-in".to_owned()))?;
+    let user = call.caller.authenticated().filter(|user| user.claims.groups.is_some());
+    let user = user.ok_or_else(|| Error::Content("the token is not from a sign-in".to_owned()))?;
     check_writable(&call.node)?;
-    admin(&call).revoke_token(token).await?;
+    admin(&call).revoke_token(user.claims.jti).await?;
     Ok(no_content())
 }
 

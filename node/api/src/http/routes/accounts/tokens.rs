@@ -156,7 +156,7 @@ fn view(directory: &Directory, token: &Token, now: UnixMillis) -> TokenView {
         issued: token.issued_at.millis().0,
         expires: token.expires_at.millis().0,
         lasting: is_lasting(token.issued_at, token.expires_at),
-        last_used: directory.token_details(token.id).last_used.map(|at| at.millis().0),
+        last_used: token.last_used.map(|at| at.millis().0),
     }
 }
 

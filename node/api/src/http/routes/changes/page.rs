@@ -178,7 +178,7 @@ fn write<P: Clone>(
     Ok((body, None))
 }
 
-/// Clients of earlier releases know no conflicts in lists. Streams have events for them.
+/// Lists have no conflicts. Streams have events for them.
 const fn is_listed<P>(item: &Item<P>) -> bool {
     item.change.conflict.is_none()
 }

@@ -60,8 +60,7 @@ pub(crate) fn open(
         return Err(Error::Stopping.into());
     }
     let mut preferences = Preferences::of(&call.headers);
-    let (settle, store) =
-        (preferences.settle, preferences.store.filter(|_| call.node.present().recognizes_stores()));
+    let Preferences { settle, store, .. } = preferences;
     if preferences.is_strict {
         selection.check_scopes(&call.caller)?;
     }

@@ -67,7 +67,7 @@ pub(crate) fn describe(operation: Description) -> Description {
     operation
         .summary("Lists conflicts at and below a prefix, the latest first")
         .details("Two writes of a key conflict if neither node had the other one's write yet. All nodes list a \
-             conflict for 7 days. Before `kvs cluster upgrade` to format 3, none are recorded. Conflicts of users, \
+             conflict for 7 days. Conflicts of users, \
              edges and groups are listed without a prefix, for callers who may read users or groups.")
         .paged()
         .answers::<PageView<api::Conflict>>(200, "The conflicts, with both values.")

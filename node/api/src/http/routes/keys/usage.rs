@@ -83,7 +83,6 @@ pub(crate) fn describe_list_quotas(operation: Description) -> Description {
 }
 
 pub(crate) async fn set_quota(mut call: Call, prefix: Prefix) -> HandlerResult {
-    rules::check_format(&call, "quotas")?;
     let acks = acks::of_parameter(&mut call).await?;
     let QuotaRequest { max_bytes, max_keys } = json_body::read(&call)?;
     if prefix.as_str().contains('*') {

@@ -13,7 +13,7 @@ pub(super) struct ConfirmRequest {
 }
 
 impl ConfirmRequest {
-    /// What the origin sends. The target itself gets only the timestamp, which earlier releases understand.
+    /// What the origin sends. The target itself gets only the timestamp.
     pub(super) fn encode(self, receiver: NodeId) -> Bytes {
         let mut bytes = self.up_to.bits().to_be_bytes().to_vec();
         if receiver != self.target {

@@ -163,7 +163,7 @@ impl Feed {
         Ok(Some(chunk))
     }
 
-    /// Only copies have an age. Plain streams keep the events that they were released with.
+    /// Only copies have an age.
     fn report_stale(&mut self, chunk: &mut Chunk) {
         if self.settling.is_some() {
             self.contact.report_stale(&self.watcher.selection().prefixes, chunk);

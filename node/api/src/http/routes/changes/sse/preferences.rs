@@ -1,7 +1,7 @@
 //! What a client that keeps a copy asks of its stream.
 //!
-//! These are preferences (RFC 7240), since nodes of 0.2 ignore those. They would refuse another parameter, and make
-//! browsers refuse another header.
+//! These are preferences (RFC 7240), since a node ignores those that it does not know. It would refuse another parameter,
+//! and make browsers refuse another header.
 
 use std::time::Duration;
 
