@@ -1,10 +1,18 @@
+import os
+import sys
 import uuid
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, closing
 
 import pytest
 
-from cluster import Cluster
-from library import DRIVERS, Library
+from cluster import ENVIRONMENT, Cluster
+from drivers import Drivers
+from library import DRIVERS, SPEEDUP
 from proxy import Proxy
+
+# Some tests use the library for Python in this process, and import it after this.
+os.environ[SPEEDUP] = ENVIRONMENT[SPEEDUP] = "5"
 
 
 @pytest.fixture(scope="session")
@@ -32,20 +40,27 @@ def language(request):
     return request.param
 
 
+@pytest.fixture(scope="session")
+def drivers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Drivers]:
+    with closing(Drivers(tmp_path_factory.mktemp("drivers") / "log")) as drivers:
+        yield drivers
+
+
 @pytest.fixture
-def connect(language, cluster):
+def connect(language, cluster, drivers, log):
     """Starts the library with some proxies or nodes, and with variables such as `token_file` for KVS_TOKEN_FILE."""
-    started = []
 
     def connect(*servers, timeout=60, language=language, **variables):
         defaults = {"server": ",".join(server.url for server in servers), "token": cluster.token}
-        started.append(Library(language, **defaults | variables))
-        started[-1].connect(timeout=timeout)
-        return started[-1]
+        library = drivers.take(language, **defaults | variables)
+        with ExitStack() as taken:
+            taken.callback(drivers.give_back, library)
+            library.connect(timeout=timeout)
+            started.push(taken.pop_all())
+        return library
 
-    yield connect
-    for library in started:
-        library.kill()
+    with ExitStack() as started:
+        yield connect
 
 
 @pytest.fixture
@@ -55,15 +70,18 @@ def client(connect, proxy):
 
 
 @pytest.fixture
-def log(capfd):
-    """Returns all that the libraries have logged so far."""
-    parts = []
+def log(drivers: Drivers) -> Iterator[Callable[[], str]]:
+    """Returns all that the libraries have logged in this test."""
 
-    def log():
-        parts.append(capfd.readouterr().err)
-        return "".join(parts)
+    def log() -> str:
+        with drivers.log.open("rb") as file:
+            file.seek(start)
+            return file.read().decode(errors="replace")
 
-    return log
+    start = drivers.log.stat().st_size
+    yield log
+    # pytest shows this if the test has failed.
+    sys.stderr.write(log())
 
 
 @pytest.fixture

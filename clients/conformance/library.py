@@ -3,10 +3,12 @@
 import json
 import os
 import queue
+import re
 import subprocess
 import sys
 import threading
 import time
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
@@ -27,6 +29,10 @@ SUBSCRIBERS = ["java"]
 COMPLETE = [language for language in DRIVERS if language not in SUBSCRIBERS]
 complete_only = pytest.mark.parametrize("language", COMPLETE)
 subscribers_only = pytest.mark.parametrize("language", SUBSCRIBERS)
+# For a test whose nodes are too expensive to start for each library. It names the language in each call of `connect`.
+all_together = pytest.mark.parametrize("language", ["all"])
+# Each library divides its pauses by the number in this variable.
+SPEEDUP = "KVS_CONFORMANCE_SPEEDUP"
 
 
 class LibraryError(Exception):
@@ -35,6 +41,20 @@ class LibraryError(Exception):
 
 def fails(pattern):
     return pytest.raises(LibraryError, match=pattern)
+
+
+def fails_at_timeout(pattern: str, attempt: Callable[[], object]) -> str:
+    """On a busy machine, a short timeout may end before the cause is known, so this tries again. Returns all errors."""
+
+    def mismatch() -> str:
+        with pytest.raises(LibraryError) as failure:
+            attempt()
+        errors.append(str(failure.value))
+        return "" if re.search(pattern, errors[-1]) else errors[-1]
+
+    errors = list[str]()
+    eventually(mismatch, "")
+    return "\n".join(errors)
 
 
 def check_search(new_client, avoids_node):
@@ -50,18 +70,22 @@ def check_search(new_client, avoids_node):
     eventually(attempt)
 
 
+def kvs_variables(settings: dict[str, object]) -> dict[str, str]:
+    """Turns a setting such as `token_file` into the variable KVS_TOKEN_FILE."""
+    return {f"KVS_{name.upper()}": str(text) for name, text in ({"secret_dir": os.devnull} | settings).items()}
+
+
 class Library:
     """Each command is a method, as in `library.put("a", value=1)`."""
 
-    def __init__(self, language, environment=(), wrapper=(), **variables):
-        variables = dict(environment) | {
-            f"KVS_{name.upper()}": str(text) for name, text in ({"secret_dir": os.devnull} | variables).items()
-        }
+    def __init__(self, language, environment=(), wrapper=(), log=None, **variables):
+        variables = dict(environment) | kvs_variables(variables)
+        self.language, self.unanswered = language, 0
         self.is_complete = language in COMPLETE
         # The HTTP method of `reach`.
         self.method = "PUT" if self.is_complete else "GET"
         command, pipe, self.lines = [*wrapper, *DRIVERS[language]], subprocess.PIPE, queue.Queue()
-        self.process = subprocess.Popen(command, env=ENVIRONMENT | variables, stdin=pipe, stdout=pipe)
+        self.process = subprocess.Popen(command, env=ENVIRONMENT | variables, stdin=pipe, stdout=pipe, stderr=log)
         threading.Thread(target=self.read, daemon=True).start()
 
     def __getattr__(self, op):
@@ -72,11 +96,13 @@ class Library:
         return self.receive()
 
     def send(self, op, key="", **arguments):
+        self.unanswered += 1
         self.process.stdin.write(json.dumps({"op": op, "key": key} | arguments).encode() + b"\n")
         self.process.stdin.flush()
 
     def receive(self, **parsers):
         outcome = json.loads(self.lines.get(timeout=DEADLINE), **parsers)
+        self.unanswered -= 1
         if "error" in outcome:
             raise LibraryError(outcome["error"])
         return outcome["ok"]

@@ -15,8 +15,6 @@ from cluster import HOST, PORTS
 class Proxy:
     def __init__(self, node, host=HOST, port=None):
         self.node, self.host, self.port = node, host, next(PORTS) if port is None else port
-        # Whether it removes the header `Prefer`, of which a node of 0.2 ignores what concerns streams.
-        self.hides_preferences = False
         # Each of these handles one request about keys, instead of `Exchange.forward`.
         self.faults = []
         # The requests about keys, and the statuses of the node's responses.
@@ -105,11 +103,15 @@ class Exchange(BaseHTTPRequestHandler):
             headers = {name.lower(): ",".join(self.headers.get_all(name)) for name in self.headers}
             if token := self.server.tokens.get(self.server.node):
                 headers["authorization"] = f"Bearer {token}"
-            if self.server.hides_preferences:
-                headers.pop("prefer", None)
+            # Copies act on their timers when an event arrives. More heartbeats make that happen sooner.
+            if heartbeat := headers.get("kvs-heartbeat"):
+                headers["kvs-heartbeat"] = "1"
             connection.request(self.command, self.path, self.body, headers)
             with connection.getresponse() as response:
                 self.server.statuses.append(response.status)
+                # The library for Rust takes its limit for silence from this header.
+                if "kvs-heartbeat" in response.headers:
+                    response.headers.replace_header("kvs-heartbeat", heartbeat)
                 yield response
 
     def forward(self):

@@ -84,4 +84,4 @@ def test_a_go_service_follows_changes_and_a_restart_of_its_node(tmp_path):
 
 
 def test_the_tests_of_a_go_service_need_no_node():
-    subprocess.run(["go", "test", "-race", "-count=1"], cwd=SERVICE, env=ENVIRONMENT, check=True)
+    subprocess.run(["go", "test", "-race", "-vet=off", "-count=1"], cwd=SERVICE, env=ENVIRONMENT, check=True)

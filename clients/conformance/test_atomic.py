@@ -1,7 +1,5 @@
 """Batches of which a node writes everything or nothing."""
 
-import json
-
 import pytest
 
 from cluster import eventually
@@ -48,23 +46,6 @@ def test_one_refused_operation_fails_the_call_and_nothing_is_written(client, con
 
 
 @complete_only
-def test_an_older_node_is_named_and_gets_no_plain_batch(client, proxy, key):
-    detail = "unknown field `atomic`, expected `items` at line 1 column 9"
-    proxy.faults = [respond(422, "content-wrong", detail)]
-    with fails(r"Other \[content-wrong].*nothing was written.*release 0\.3"):
-        client.atomic(items=[put(f"{key}/a", 1)])
-    assert (proxy.count("POST"), content(client, key)) == (1, {})
-
-
-@complete_only
-def test_a_plain_batch_has_no_field_that_an_older_node_refuses(client, proxy, key):
-    bodies = []
-    proxy.faults = [lambda exchange: (bodies.append(exchange.body), exchange.forward())]
-    client.batch(items=[put(key, 1)])
-    assert list(json.loads(bodies[0])) == ["items"]
-
-
-@complete_only
 def test_only_unconditional_puts_are_repeated_after_a_lost_response(client, proxy, key):
     proxy.faults = [lose_response]
     client.atomic(items=[put(f"{key}/a", 1), put(f"{key}/b", 1)])
@@ -78,8 +59,8 @@ def test_only_unconditional_puts_are_repeated_after_a_lost_response(client, prox
 
 @complete_only
 def test_an_error_does_not_deny_that_a_batch_was_written(client, proxy, key):
-    older_node = respond(422, "content-wrong", "unknown field `atomic`")
-    for value, faults, error in [(1, [lose_response, older_node], "OutcomeUnknown"), (2, [too_few_acks], "Unack")]:
+    refusal = respond(422, "content-wrong")
+    for value, faults, error in [(1, [lose_response, refusal], "OutcomeUnknown"), (2, [too_few_acks], "Unack")]:
         proxy.faults = faults
         with fails(error) as failure:
             client.atomic(items=[put(key, value)], acks="1")

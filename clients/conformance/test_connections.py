@@ -3,12 +3,13 @@
 import contextlib
 import ssl
 import subprocess
+from functools import partial
 
 import pytest
 
 from certificates import Authority
 from cluster import HOST, PORTS, Cluster, eventually
-from library import complete_only, fails
+from library import complete_only, fails, fails_at_timeout
 from names import NameServers
 from proxy import Proxy
 
@@ -89,8 +90,7 @@ def test_a_failing_proxy_is_named_without_its_password(connect, key):
     client = connect(
         server="db.test", environment=USE_PROXY | {"HTTP_PROXY": f"http://ann:hunter2@{address}"}, timeout=2
     )
-    with fails(f"(?s)^Unavailable(?!.*hunter2)(?=.*proxy).*{address}"):
-        client.reach(key)
+    assert "hunter2" not in fails_at_timeout(f"(?s)^Unavailable(?=.*proxy).*{address}", lambda: client.reach(key))
 
 
 @pytest.mark.parametrize("address", ["ann:hun#ter2@{}", "ann:12#ter2@{}", "ann:ter2@127.0.0.1:99999"])
@@ -124,5 +124,4 @@ def test_a_refused_client_certificate_is_named(connect, tmp_path):
     with Cluster(tmp_path, 1, authority.context, tls=authority.tls) as cluster:
         client = connect(*cluster.nodes, token="", ca=authority.file, cert=tmp_path / "app.pem", timeout=5)
         for op in "get", "live":
-            with fails("(?i)client certificate"):
-                client.reach("a", op)
+            fails_at_timeout("(?i)client certificate", partial(client.reach, "a", op))

@@ -1,12 +1,13 @@
 """Another server responds in place of a node, as an ingress does while it lacks its route."""
 
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from cluster import Cluster, eventually
-from library import Library, complete_only, fails
+from library import Library, complete_only, fails, fails_at_timeout
 from proxy import Proxy, respond
 
 Connect = Callable[..., Library]
@@ -50,11 +51,11 @@ def test_a_copy_without_a_valid_fallback_fails(
 ) -> None:
     # Rust takes a page with the status 200 for a broken stream, and tries until its timeout.
     waits = (language, status) == ("rust", 200)
-    client = connect(proxy, timeout=3 if waits else 3600)
+    client = connect(proxy, timeout=1 if waits else 3600)
     proxy.faults = [respond(status)] * 1000
     for start, options in [("live", {}), ("bind", {}), ("bind", {"defaults": {"name": "shop"}})]:
-        with fails(f"^{'Unavailable' if waits else 'Other'}.*unexpected response"):
-            client.call(start, key, **options)
+        attempt = partial(client.call, start, key, **options)
+        fails_at_timeout(f"^{'Unavailable' if waits else 'Other'}.*unexpected response", attempt)
 
 
 def test_a_copy_starts_at_the_next_address(

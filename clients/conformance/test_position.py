@@ -143,7 +143,7 @@ def test_a_node_that_lacks_writes_of_the_file_takes_none_back_and_delivers_new_o
         proxy.requests.clear()
         write("later/_metadata", PUBLIC)
         eventually(lambda: bool(reloads(proxy)))
-        # Each write takes a second to reach the file, which gives a loop of reloads the time to show.
+        # Each write takes a while to reach the file, which gives a loop of reloads the time to show.
         for value in (2, 3, 4, 5):
             check_new_write(value)
         assert len(reloads(proxy)) == 1
@@ -188,13 +188,12 @@ def test_a_delete_of_the_last_key_empties_a_binding_although_its_node_stays_cut_
     app.await_values({})
 
 
-@pytest.mark.parametrize("case", ["another cluster", "the same cluster file", "a node of 0.2"])
+@pytest.mark.parametrize("case", ["another cluster", "the same cluster file"])
 def test_an_empty_replacement_does_not_empty_a_binding_at_its_start(
     app: Application, cluster: Cluster, other_store: Cluster, proxy: Proxy, key: str, case: str
 ) -> None:
     cluster.put(f"{key}/a", 1)
     app.run_once()
-    proxy.hides_preferences = case == "a node of 0.2"
     with Cluster(cluster.folder, 1) if case == "the same cluster file" else nullcontext(other_store) as store:
         route(proxy, store)
         # The first start must not save the position of the empty store, which the second would then trust.
@@ -249,16 +248,3 @@ def test_a_file_with_a_malformed_position_still_starts_a_copy(
     proxy.faults = [respond(404)] * 1000
     app.start()
     assert app.values() == {"a": 1}
-
-
-def test_a_node_of_0_2_replaces_the_file_and_leaves_no_position(
-    app: Application, cluster: Cluster, proxy: Proxy, key: str
-) -> None:
-    cluster.put(f"{key}/a", 1)
-    app.run_once()
-    cluster.put(f"{key}/b", 2)
-    cluster.delete(f"{key}/a")
-    proxy.hides_preferences = True
-    app.start()
-    app.await_values({"b": 2})
-    assert "cursor" not in app.saved()

@@ -37,13 +37,6 @@ def test_half_of_a_batch_is_not_shown_when_the_connection_breaks(client, cluster
     assert (client.changed(), client.values()) == (["password", "user"], {"user": 1, "password": 1})
 
 
-def test_a_copy_follows_a_node_that_marks_no_ends_of_changes(client, cluster, proxy, key):
-    proxy.hides_preferences = True
-    client.live(key)
-    cluster.put(f"{key}/a", 1)
-    assert (client.changed(), client.values()) == (["a"], {"a": 1})
-
-
 def test_a_copy_that_lags_behind_its_node_says_so(client, cluster, proxy, key):
     client.live(key)
     proxy.rewrite = lambda event: event.replace(b'"whole":true', b'"whole":false')

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import gc
+import json
 import logging
 import os
 import queue
@@ -450,6 +451,9 @@ def test_a_node_that_has_had_time_to_catch_up_replaces_the_cache(cluster, proxy,
     cluster.put(f"{key}/a", 1)
     with kvs.Client(proxy.url, token=cluster.token) as client:
         client.bind(key, cache_file=tmp_path / "cache").close()
+        # With its position, the node would prove at once that the key was deleted.
+        saved = json.loads((tmp_path / "cache").read_text())
+        (tmp_path / "cache").write_text(json.dumps(saved | {"cursor": None}))
         cluster.delete(f"{key}/a")
         proxy.headers["kvs-cut-off"] = "0"
         config = client.bind(key, cache_file=tmp_path / "cache")

@@ -7,51 +7,63 @@ from collections.abc import Callable
 import pytest
 
 from cluster import Cluster, eventually
-from library import Library, fails
+from library import DRIVERS, Library, all_together, fails
 from proxy import Exchange, Proxy, events_in
 
 PRIVATE, PUBLIC = '{"mode": "cdwr--------"}', '{"mode": "cdwr---r---r"}'
 
 
-@pytest.mark.parametrize("is_old_node", [False, True], ids=["", "at an old node"])
-def test_a_copy_loses_and_regains_the_keys_that_a_mode_hides(client, cluster, proxy, key, is_old_node):
-    proxy.hides_preferences = is_old_node
+def test_a_copy_loses_and_regains_the_keys_that_a_mode_hides(client, cluster, key):
     cluster.put_together(key, **{"open": 1, "secret/a": 1})
     client.live(key)
     for mode, values in [(PRIVATE, {"open": 1}), (PUBLIC, {"open": 1, "secret/a": 1})]:
         cluster.write("PUT", f"/kv/{key}/secret/_metadata", mode)
-        if is_old_node:
-            # It sends no event for metadata that the client may not read, so a reload would take 10 minutes.
-            cluster.write("PUT", f"/kv/{key}/open/_metadata", PUBLIC)
         assert (client.changed(), client.values()) == (["secret/a"], values)
 
 
+def values_of(clients: dict[str, Library]) -> dict[str, object]:
+    return {language: client.values() for language, client in clients.items()}
+
+
+def await_values(clients: dict[str, Library], expected: dict[str, object]) -> None:
+    eventually(lambda: values_of(clients), dict.fromkeys(clients, expected))
+
+
+@all_together
 def test_a_reload_at_a_node_that_lacks_writes_takes_none_back(connect, tmp_path):
     with Cluster(tmp_path, 3, serve_while_syncing=True) as cluster:
         first, second, third = cluster.nodes
         cluster.write("PUT", "/kv/shop/secret/_metadata", PRIVATE)
         cluster.put_together("shop", **{"changed": "old", "deleted": "old", "secret/a": 1})
-        client = connect(first, second, token=cluster.token)
+        clients = {language: connect(first, second, token=cluster.token, language=language) for language in DRIVERS}
         second.kill()
         third.kill()
-        client.live("shop")
+        for client in clients.values():
+            client.live("shop")
         for request in [("PUT", "/kv/shop/changed", '"new"'), ("PUT", "/kv/shop/added", '"new"')]:
             assert first.serves(*request)
         assert first.request("DELETE", "/kv/shop/deleted")[0] == 204
         expected = {"changed": "new", "added": "new"}
-        eventually(client.values, expected)
+        await_values(clients, expected)
         first.kill()
         second.start()
         third.start()
         eventually(lambda: second.serves("PUT", "/kv/shop/secret/_metadata", PUBLIC))
-        eventually(lambda: "secret/a" in client.values())
-        assert client.values() == expected | {"secret/a": 1}
+        eventually(lambda: all("secret/a" in client.values() for client in clients.values()))
+        assert values_of(clients) == dict.fromkeys(clients, expected | {"secret/a": 1})
 
 
+@all_together
 @pytest.mark.parametrize("case", ["running", "restarted", "cut off"])
 def test_a_copy_follows_permissions_at_a_node_that_lacks_writes(connect, proxy, tmp_path, case):
     def set_mode(name, mode):
         eventually(lambda: second.serves("PUT", f"/kv/shop/{name}/_metadata", mode))
+
+    def start_copies() -> dict[str, Library]:
+        clients = {language: connect(proxy, token=cluster.token, language=language) for language in DRIVERS}
+        for language, client in clients.items():
+            client.live("shop", cache=str(tmp_path / language))
+        return clients
 
     with Cluster(tmp_path, 3, serve_while_syncing=True) as cluster:
         first, second, third = cluster.nodes
@@ -61,24 +73,23 @@ def test_a_copy_follows_permissions_at_a_node_that_lacks_writes(connect, proxy, 
         third.kill()
         assert first.serves("PUT", "/kv/shop/added", "1")
         assert first.request("DELETE", "/kv/shop/deleted")[0] == 204
-        proxy.node, file = first, str(tmp_path / "cache")
-        client = connect(proxy, token=cluster.token)
-        client.live("shop", cache=file)
+        proxy.node = first
+        clients = start_copies()
         if case == "restarted":
-            client.close()
+            for client in clients.values():
+                client.close()
         first.kill()
         second.start()
         third.start()
         proxy.node, proxy.headers = second, {"kvs-cut-off": "9"} if case == "cut off" else {}
         if case == "restarted":
-            client = connect(proxy, token=cluster.token)
-            client.live("shop", cache=file)
+            clients = start_copies()
         eventually(lambda: second.serves("PUT", "/kv/shop/later", "1"))
-        eventually(client.values, {"added": 1, "hidden": 1, "later": 1})
+        await_values(clients, {"added": 1, "hidden": 1, "later": 1})
         for hidden, revealed in [("hidden", "revealed"), ("revealed", "hidden")]:
             set_mode(hidden, PRIVATE)
             set_mode(revealed, PUBLIC)
-            eventually(client.values, {"added": 1, revealed: 1, "later": 1})
+            await_values(clients, {"added": 1, revealed: 1, "later": 1})
 
 
 def scopes_of(cluster, user, scopes):
@@ -155,16 +166,15 @@ def test_a_reload_downloads_the_keys_only_if_the_copy_has_other_ones(
     eventually(client.values, values)
 
 
-@pytest.mark.parametrize("fault", ["the connection breaks", "a proxy drops Preference-Applied"])
-def test_a_skipped_listing_loses_no_key(client: Library, cluster: Cluster, proxy: Proxy, key: str, fault: str) -> None:
+def test_a_skipped_listing_loses_no_key_if_the_connection_breaks(
+    client: Library, cluster: Cluster, proxy: Proxy, key: str
+) -> None:
     def forward(exchange: Exchange) -> None:
         with exchange.upstream() as response:
-            if fault != "the connection breaks":
-                del response.headers["preference-applied"]
             exchange.begin(response.status, response.getheaders())
             for event in events_in(response):
                 exchange.wfile.write(proxy.rewrite(event))
-                if fault == "the connection breaks" and b"event: unchanged" in event:
+                if b"event: unchanged" in event:
                     return
 
     cluster.put_together(key, a=1, b=1)

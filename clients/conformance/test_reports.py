@@ -3,12 +3,13 @@
 import socket
 from collections.abc import Callable
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from cluster import HOST, PORTS, SECOND_HOST, Cluster
-from library import Library, complete_only, fails
+from library import Library, complete_only, fails_at_timeout
 from names import NameServers
 from proxy import Proxy, respond
 
@@ -17,12 +18,9 @@ Connect = Callable[..., Library]
 
 def errors(client: Library, key: str) -> list[str]:
     """Returns the errors of a read, two kinds of writes and a stream, which must all fail."""
-    texts, requests = [], [("get", {}), ("put", {"value": 1}), ("delete", {})] if client.is_complete else []
-    for op, arguments in [*requests, ("live", {})]:
-        with fails("unexpected response") as failure:
-            client.call(op, key, **arguments)
-        texts.append(str(failure.value))
-    return texts
+    requests = [("get", {}), ("put", {"value": 1}), ("delete", {})] if client.is_complete else []
+    attempts = [partial(client.call, op, key, **arguments) for op, arguments in [*requests, ("live", {})]]
+    return [fails_at_timeout("unexpected response", attempt) for attempt in attempts]
 
 
 def test_a_redirect_is_reported_by_its_location_without_credentials(

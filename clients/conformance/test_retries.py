@@ -3,7 +3,7 @@ import time
 import pytest
 
 from cluster import eventually
-from library import COMPLETE, DRIVERS, check_search, complete_only, fails
+from library import COMPLETE, DRIVERS, check_search, complete_only, fails, fails_at_timeout
 from proxy import hang, lose_response, respond, too_few_acks, truncate_body
 
 
@@ -165,8 +165,8 @@ def test_a_stream_does_not_reconnect_before_retry_after(client, cluster, proxy, 
 @complete_only
 def test_without_a_node_the_error_names_the_address(connect, proxy, key):
     proxy.down()
-    with fails(f"Unavailable.*{proxy.port}"):
-        connect(proxy, timeout=1).put(key, value=1)
+    client = connect(proxy, timeout=1)
+    fails_at_timeout(f"Unavailable.*{proxy.port}", lambda: client.put(key, value=1))
 
 
 @complete_only

@@ -49,7 +49,7 @@ def other_authority(tmp_path_factory: pytest.TempPathFactory) -> Authority:
     return Authority(tmp_path_factory.mktemp("authorities") / "second")
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def secure(tmp_path_factory: pytest.TempPathFactory, authority: Authority) -> Iterator[Cluster]:
     with Cluster(tmp_path_factory.mktemp("secure"), 1, authority.context, tls=authority.tls) as cluster:
         yield cluster
@@ -95,7 +95,7 @@ def test_a_new_address_gets_the_next_request_and_the_session(connect, cluster, p
     eventually(client.values, {"a": 3})
 
 
-def test_files_that_appear_later_are_used(capfd, connect, secure, authority, key, tmp_path):
+def test_files_that_appear_later_are_used(log, connect, secure, authority, key, tmp_path):
     client = connect(*secure.nodes, token="", secret_dir=mount(tmp_path))
     client.check_distrust(key)
     mount(tmp_path, ca=authority.pem)
@@ -104,10 +104,10 @@ def test_files_that_appear_later_are_used(capfd, connect, secure, authority, key
     # The address that the program was given keeps its precedence.
     mount(tmp_path, ca=authority.pem, token=secure.token, url=f"http://{HOST}:{next(PORTS)}")
     client.reach(key)
-    assert "using the last" not in capfd.readouterr().err
+    assert "using the last" not in log()
 
 
-def test_damaged_files_keep_the_last_settings(capfd, connect, secure, authority, other_authority, key, tmp_path):
+def test_damaged_files_keep_the_last_settings(log, connect, secure, authority, other_authority, key, tmp_path):
     url = secure.nodes[0].url
     client = connect(token="", secret_dir=mount(tmp_path, url=url, token=secure.token, ca=authority.pem))
     for files in [
@@ -118,8 +118,8 @@ def test_damaged_files_keep_the_last_settings(capfd, connect, secure, authority,
     ]:
         mount(tmp_path, **files)
         client.reach(key)
-    log = capfd.readouterr().err
-    assert [log.count(f"using the last {name}") for name in ("address", "token", "certificate authority")] == [1, 1, 1]
+    for name in "address", "token", "certificate authority":
+        assert log().count(f"using the last {name}") == 1, name
     # The last authority is not trusted beside a new one, not even for a connection that is open.
     mount(tmp_path, ca=other_authority.pem)
     client.check_distrust(key)
@@ -134,7 +134,7 @@ def test_joined_files_keep_all_their_parts(connect, secure, authority, other_aut
         connect(token="", secret_dir=mount(tmp_path, url=url, ca=authority.pem + other_authority.pem[:200]))
 
 
-def test_named_certificates_are_read_again(capfd, connect, secure, authority, other_authority, key, tmp_path):
+def test_named_certificates_are_read_again(log, connect, secure, authority, other_authority, key, tmp_path):
     ca, cert, renewed = tmp_path / "ca.pem", tmp_path / "app.pem", authority.issue("app")
     ca.write_text(other_authority.pem)
     cert.write_text(authority.issue("nobody"))
@@ -147,7 +147,7 @@ def test_named_certificates_are_read_again(capfd, connect, secure, authority, ot
     for text in renewed, renewed[:-100], "":
         cert.write_text(text)
         client.reach(key)
-    assert capfd.readouterr().err.count("using the last client certificate") == 1
+    assert log().count("using the last client certificate") == 1
 
 
 @pytest.mark.parametrize("form", [[], ["-traditional"]], ids=["PKCS8", "PKCS1"])

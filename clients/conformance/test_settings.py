@@ -68,7 +68,7 @@ def test_tls_with_a_mounted_secret_and_with_a_client_certificate(connect, tmp_pa
         connect(node).check_distrust("shop/a")
 
 
-def test_an_unusable_token_file_and_a_rejected_token_are_logged_once(capfd, connect, cluster, proxy, key, tmp_path):
+def test_an_unusable_token_file_and_a_rejected_token_are_logged_once(log, connect, cluster, proxy, key, tmp_path):
     file = tmp_path / "token"
     file.write_text(cluster.token)
     client = connect(proxy, token="", token_file=file)
@@ -78,5 +78,4 @@ def test_an_unusable_token_file_and_a_rejected_token_are_logged_once(capfd, conn
     proxy.down()
     proxy.up()
     eventually(lambda: proxy.faults, [])
-    log = capfd.readouterr().err
-    assert (log.count("token-expired"), log.count("using the last token")) == (1, 1)
+    assert (log().count("token-expired"), log().count("using the last token")) == (1, 1)

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from cluster import HOST, PORTS, Cluster, eventually
-from library import Library, fails, subscribers_only
+from library import Library, fails, fails_at_timeout, subscribers_only
 from names import NameServers
 from proxy import Proxy, lose_response, respond
 from test_secret import mount
@@ -64,8 +64,8 @@ def test_a_start_is_repeated_after_any_fault(client: Library, proxy: Proxy, key:
 
 def test_without_a_node_the_error_names_the_address(connect: Connect, proxy: Proxy, key: str) -> None:
     proxy.down()
-    with fails(f"Unavailable.*{proxy.port}"):
-        connect(proxy, timeout=1).live(key)
+    client = connect(proxy, timeout=1)
+    fails_at_timeout(f"Unavailable.*{proxy.port}", lambda: client.live(key))
 
 
 def test_a_redirect_is_not_followed(client: Library, proxies: list[Proxy], key: str) -> None:

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strings"
 )
 
 // Operation is an item of [Client.Batch] or [Client.AtomicBatch].
@@ -34,7 +33,6 @@ type Result struct {
 }
 
 type batchBody struct {
-	// Nodes without atomic batches refuse this field, even if it is false.
 	Atomic bool        `json:"atomic,omitempty"`
 	Items  []batchItem `json:"items"`
 }
@@ -59,9 +57,7 @@ func (c *Client) Batch(ctx context.Context, operations []Operation, options ...O
 // was written.
 func (c *Client) AtomicBatch(ctx context.Context, operations []Operation, options ...Option) ([]Version, error) {
 	results, err := c.batch(ctx, operations, collect(options), true)
-	if p := problemOf(err); p.Code() == "content-wrong" && strings.Contains(p.Detail, "unknown field `atomic`") {
-		return nil, fmt.Errorf("%w; nothing was written, since atomic batches need a node of release 0.3 or later", err)
-	} else if err != nil {
+	if err != nil {
 		return nil, err
 	}
 	versions := make([]Version, len(results))

@@ -20,7 +20,7 @@ import (
 )
 
 // How often a copy checks whether another process has replaced its file.
-const checkInterval = 2 * time.Second
+var checkInterval = paced(2 * time.Second)
 
 const maxCursorLength = 4096
 
@@ -124,7 +124,7 @@ func (f *cacheFile) keepSaving(isCurrent func() bool) (stop func()) {
 			select {
 			case <-f.due:
 				f.save()
-				sleep(ctx, time.Second)
+				sleep(ctx, paced(time.Second))
 			case <-time.After(checkInterval << f.repairs.Load()):
 				if isCurrent() {
 					f.check()

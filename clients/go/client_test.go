@@ -50,8 +50,9 @@ func TestAWriteThatIsCanceledOnItsWayHasAnUnknownOutcome(t *testing.T) {
 func TestACallbackCanCloseItsCopy(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/event-stream")
+		w.Header().Set("Preference-Applied", "settle=10")
 		w.Write([]byte("event: caught-up\ndata: {}\n\nevent: put\n" +
-			`data: {"op":"put","key":"a/b","uuid":"u","order":"1","data":1}` + "\n\n"))
+			`data: {"op":"put","key":"a/b","uuid":"u","order":"1","data":1}` + "\n\nevent: settled\ndata: {}\n\n"))
 	}))
 	defer server.Close()
 	client, err := New(Config{Servers: []string{server.URL}, Token: "t"})

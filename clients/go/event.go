@@ -57,7 +57,7 @@ func (s *stream) decodeSignal(op Op, data signal) Change {
 	switch op {
 	case OpCaughtUp:
 		s.needsSession, s.isSettled, s.load.lacks, s.isUnproven = false, isWhole, data.Lacks, !isWhole
-		// A node of 0.3 does not tell which writes it lacks.
+		// Not every cursor shows a node which writes it lacks.
 		if data.Behind && data.Lacks == nil {
 			s.load.lacks = &span{0, math.MaxInt64}
 		}

@@ -143,8 +143,8 @@ func (f *follower) collect(change Change) {
 		f.isCaughtUp = true
 	case opMetadata, opRights:
 		f.hasNewRights = f.hasNewRights || change.Op == opRights
-		if time.Until(f.reloadAt) > time.Second {
-			f.reloadAt = time.Now().Add(time.Second)
+		if time.Until(f.reloadAt) > reloadDelay {
+			f.reloadAt = time.Now().Add(reloadDelay)
 		}
 	}
 	if change.Key == "" {
@@ -185,7 +185,7 @@ func (f *follower) settle(op Op) map[string]Entry {
 	}
 	f.replica.logRemovals(f.pending, f.unlisted)
 	f.status.isLoaded, f.status.cursor = true, ""
-	if f.stream.settles && f.listed == nil {
+	if f.listed == nil {
 		f.status.cursor = f.stream.cursor
 	}
 	if op == opLagging || op == OpCaughtUp && f.stream.isUnproven {
@@ -226,7 +226,7 @@ func (f *follower) withExpired(changes map[string]Entry) map[string]Entry {
 			changes[name] = Entry{}
 		}
 	}
-	if time.Since(f.tidiedAt) < time.Second {
+	if time.Since(f.tidiedAt) < paced(time.Second) {
 		return changes
 	}
 	f.tidiedAt = time.Now()

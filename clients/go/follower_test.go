@@ -30,7 +30,7 @@ func (noView) condition() condition            { return condition{} }
 func newScript(t *testing.T, events ...event) script {
 	r := newReplica("shop", slog.New(slog.NewTextHandler(&logBuffer{}, nil)), 0)
 	r.running, r.view, r.cache = context.Background(), noView{}, newCacheFile("", "shop", r.log)
-	s := script{newFollower(r, &stream{settles: true}), t}
+	s := script{newFollower(r, &stream{}), t}
 	s.collect(Change{Op: OpReset})
 	s.feed(events...)
 	return s

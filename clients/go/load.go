@@ -17,6 +17,9 @@ const (
 	catchUpTime = 20 * time.Second
 )
 
+// The delay of a reload that has a reason. Further reasons in this time need no reload of their own.
+var reloadDelay = paced(time.Second)
+
 // load has what the nodes have reported about a listing of all keys, which may span several connections.
 type load struct {
 	// Whether the node has accepted the cursor that the copy had before.
@@ -50,10 +53,9 @@ func (f *follower) isContinuous() bool {
 	return f.status.cursor != "" && l.lacks == nil && (l.knowsCursor() || l.resets == 1 && l.isPurged)
 }
 
-// needsReload heeds a node that is cut off too, unless that is of 0.2 and would take writes back.
+// needsReload heeds a node that is cut off too, since permissions can also change there.
 func (f *follower) needsReload(change Change) bool {
-	return (change.Op == opSettled || change.Op == opLagging) &&
-		f.listed == nil && (f.stream.settles || f.stream.cutOffAt.IsZero()) && time.Now().After(f.reloadAt)
+	return (change.Op == opSettled || change.Op == opLagging) && f.listed == nil && time.Now().After(f.reloadAt)
 }
 
 func (f *follower) reload() {
@@ -179,7 +181,7 @@ func (f *follower) finishListing() {
 func (f *follower) endLoad(interval time.Duration) {
 	// A prefix beyond the token's scopes looks empty too, but only until the stream is strict.
 	if f.hasNewRights || !f.stream.isStrict && len(f.listed) == 0 {
-		interval = time.Second
+		interval = reloadDelay
 	}
 	f.listed, f.isReset, f.reloadAt = nil, false, time.Now().Add(interval)
 	f.stream.isStrict, f.stream.load = true, load{}

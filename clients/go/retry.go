@@ -65,7 +65,7 @@ func backoff(failures, servers int, err error) time.Duration {
 	if failures%servers != 0 && remedyFor(err) != wait {
 		return 0
 	}
-	limit := 50 * time.Millisecond << min(failures/servers, 6)
+	limit := paced(50*time.Millisecond) << min(failures/servers, 6)
 	// Clients that have lost the same node must not come back in step.
 	return problemOf(err).retryAfter + limit/2 + rand.N(limit/2)
 }

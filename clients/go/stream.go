@@ -23,6 +23,9 @@ var (
 	errStale  = errors.New("the node is an edge that is not in sync with its hub")
 
 	errInvalidEvent = errors.New("invalid event")
+	// A copy treats this like the response of another server, since the next address may lead to a suitable node.
+	errNoSettling = &Problem{Status: http.StatusOK, Detail: "the stream lacks Preference-Applied: settle, so the node is too old " +
+		"or a proxy removes headers; upgrade the nodes to 0.5 or later, or let the proxy pass the headers Prefer and Preference-Applied"}
 )
 
 // stream follows the changes of a prefix from node to node.
@@ -42,8 +45,8 @@ type stream struct {
 	isForCopy, isStrict bool
 	reloadFrom          string
 	digest              func() string
-	// Whether the node marks the ends of its commits, and whether the last change on this connection preceded such a mark.
-	settles, isSettled bool
+	// Whether the last change on this connection preceded the end of a commit.
+	isSettled bool
 	// Whether the node could not prove at the last caught-up that its batches are whole.
 	isUnproven bool
 	load       load
@@ -134,8 +137,7 @@ func (s *stream) deliver(events []event, yield func(Change, error) bool) (bool, 
 			return false, nil
 		}
 	}
-	// A node of version 0.2 does not mark the ends of its commits, but usually sends each in one piece.
-	return s.settles || len(events) == 0 || yield(Change{Op: opSettled}, nil), nil
+	return true, nil
 }
 
 func (s *stream) preferences() (all []string) {
@@ -154,18 +156,22 @@ func (s *stream) preferences() (all []string) {
 	return all
 }
 
-// begin notes which preferences the node applies. It reports whether a reload has turned into a reset.
-func (s *stream) begin(header http.Header) (isReset bool) {
-	applied := map[string]bool{}
-	for _, preference := range strings.Split(strings.Join(header.Values("Preference-Applied"), ","), ",") {
-		name, _, _ := strings.Cut(preference, "=")
-		applied[strings.ToLower(strings.TrimSpace(name))] = true
+func isApplied(header http.Header, preference string) bool {
+	for applied := range strings.SplitSeq(strings.Join(header.Values("Preference-Applied"), ","), ",") {
+		if name, _, _ := strings.Cut(applied, "="); strings.EqualFold(strings.TrimSpace(name), preference) {
+			return true
+		}
 	}
-	s.settles, s.isSettled = applied["settle"], false
+	return false
+}
+
+// begin notes whether the node applies a reload. It reports whether that has turned into a reset.
+func (s *stream) begin(header http.Header) (isReset bool) {
+	s.isSettled = false
 	if s.cursor != FromStart {
 		return false
 	}
-	if s.load = (load{isReload: applied["reload"]}); !s.load.isReload {
+	if s.load = (load{isReload: isApplied(header, "reload")}); !s.load.isReload {
 		isReset, s.orders = s.reloadFrom != "", orders{}
 	}
 	return isReset
@@ -192,6 +198,10 @@ func (s *stream) open(ctx context.Context) (response *http.Response, err error) 
 	if !strings.HasPrefix(response.Header.Get("Content-Type"), "text/event-stream") {
 		defer response.Body.Close()
 		return nil, s.transport.errorFor(response)
+	}
+	if s.isForCopy && !isApplied(response.Header, "settle") {
+		response.Body.Close()
+		return nil, errNoSettling
 	}
 	s.cutOffAt, s.staleAt = time.Time{}, time.Time{}
 	if header := response.Header.Get("Kvs-Cut-Off"); header != "" {

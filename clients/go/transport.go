@@ -20,13 +20,14 @@ import (
 const (
 	// A node that takes longer for a read counts as frozen. The time doubles with each such attempt.
 	firstPatience = 3 * time.Second
-	// How long a node that is cut off is used before another one is tried.
-	cutOffTurn = 5 * time.Second
 
 	tokenAdvice = "the token in KVS_SECRET_TOKEN is never renewed, so mount the Secret at /var/run/kvs"
 
 	certificateAdvice = "the node does not accept the authority or the key type of the client certificate"
 )
+
+// How long a node that is cut off is used before another one is tried.
+var cutOffTurn = paced(5 * time.Second)
 
 // effect decides whether a request can be repeated if its response is lost.
 type effect int

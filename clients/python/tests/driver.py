@@ -1,10 +1,12 @@
 """The driver of the conformance suite, whose README describes the commands."""
 
+import os
 import queue
 import sys
 import threading
 from base64 import b64decode, b64encode
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
 from dataclasses import dataclass, field
 
 import kvs
@@ -72,6 +74,19 @@ class Driver:
         self.changed, self.calls, self.released = queue.Queue(), [], threading.Event()
         self.released.set()
         self.throws = False
+        self.opened = ExitStack()
+
+    def keep[T](self, resource: T) -> T:
+        return self.opened.enter_context(closing(resource))
+
+    def reset(self, variables: dict[str, str]) -> None:
+        self.released.set()
+        self.opened.close()
+        for name in [name for name in os.environ if name.startswith("KVS_")]:
+            del os.environ[name]
+        os.environ.update(variables)
+        vars(self).clear()
+        self.__init__()
 
     def on_names(self, live, names):
         self.calls.append({"names": names, "values": values_of(live)})
@@ -99,8 +114,10 @@ class Driver:
 
     def run(self, op, key="", value=None, items=(), **options):
         match op:
+            case "reset":
+                self.reset(**options)
             case "connect":
-                self.client = self.source = kvs.Client(**options)
+                self.client = self.source = self.keep(kvs.Client(**options))
             case "get" | "revision":
                 return show(self.client.get(key, **options))
             case "decode":
@@ -126,7 +143,7 @@ class Driver:
                 with ThreadPoolExecutor(len(items)) as threads:
                     return list(threads.map(self.outcome, items))
             case "watch":
-                self.changes = self.client.watch(key, **options)
+                self.changes = self.keep(self.client.watch(key, **options))
             case "next":
                 change = next(self.changes)
                 return {"op": change.op, "key": change.key, "cursor": change.cursor, **show(change.entry)}
@@ -138,11 +155,11 @@ class Driver:
         options = {"cache_file": cache, "defaults": defaults}
         match op:
             case "live":
-                self.live = self.last = self.source.live(key, on_change=self.on_names, **options)
+                self.live = self.last = self.keep(self.source.live(key, on_change=self.on_names, **options))
                 self.first = self.present()
             case "bind":
                 kind = None if untyped else Settings
-                self.bound = self.last = self.source.bind(key, kind, on_change=self.on_value, **options)
+                self.bound = self.last = self.keep(self.source.bind(key, kind, on_change=self.on_value, **options))
                 self.first = self.present()
             case "changed":
                 return self.changed.get()

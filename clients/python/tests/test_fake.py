@@ -121,12 +121,12 @@ def test_a_synchronous_source_reports_a_callback_that_it_cannot_await(caplog):
         pass
 
     store = kvs.FakeStore()
-    with pytest.raises(TypeError, match="AsyncClient"):
-        store.bind("shop", on_change=on_change)
-    store.live("other", on_change=on_change)
+    for start in store.bind, store.live:
+        with pytest.raises(TypeError, match="AsyncClient"):
+            start("shop", on_change=on_change)
     store.bind("shop", on_change=lambda _: on_change())
     store.put("shop/a", 1)
-    assert [(record.levelname, "AsyncClient" in record.message) for record in caplog.records] == [("ERROR", True)] * 2
+    assert [(record.levelname, "AsyncClient" in record.message) for record in caplog.records] == [("ERROR", True)]
 
 
 def test_a_local_class_can_name_one_that_is_defined_later():

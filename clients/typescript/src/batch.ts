@@ -1,4 +1,4 @@
-import { fromProblem, KvsError, OutcomeUnknownError, type Problem } from "./errors.js";
+import { fromProblem, type KvsError, type Problem } from "./errors.js";
 import { type Copies, conditions, type PutOptions, type Request } from "./request.js";
 import { type Entry, encode, type Fields, toEntry, valueFields } from "./values.js";
 
@@ -30,14 +30,4 @@ export function toResult({ op, key }: Operation, fields: Fields & { problem?: Pr
   if (fields.problem) return { key, error: fromProblem(fields.problem) };
   if (op === "get") return toEntry(fields, key);
   return op === "put" ? { key, uuid: fields.uuid, timestamp: fields.timestamp } : { key };
-}
-
-export function explainOlderNode(error: unknown): never {
-  // An `OutcomeUnknownError` has the code of the last attempt, but an earlier one may have been applied.
-  if (!(error instanceof KvsError) || error instanceof OutcomeUnknownError) throw error;
-  if (error.code === "content-wrong" && error.message.includes("unknown field `atomic`")) {
-    const advice = "nothing was written, since atomic batches need a node of release 0.3 or later";
-    throw new KvsError(`${error.message}; ${advice}`, { ...error });
-  }
-  throw error;
 }

@@ -2,13 +2,13 @@ import { parse, stringify } from "./json.js";
 import { isWithin } from "./request.js";
 import { Serial } from "./serial.js";
 import type { Platform } from "./settings.js";
-import { aborted, within } from "./time.js";
+import { aborted, paced, within } from "./time.js";
 import { type Entry, type Fields, savedFields, toEntry } from "./values.js";
 
 /** The least milliseconds between two writes. */
-const WRITE_INTERVAL = 1000;
+const WRITE_INTERVAL = paced(1000);
 /** The milliseconds between two checks whether another process has replaced the file. */
-const CHECK_INTERVAL = 2000;
+const CHECK_INTERVAL = paced(2000);
 
 /** The timestamps of values by their keys. */
 type Stamps = Map<string, number>;

@@ -1,4 +1,4 @@
-import { batchRequest, explainOlderNode, type Operation, type Result, toResult, type WriteOperation } from "./batch.js";
+import { batchRequest, type Operation, type Result, toResult, type WriteOperation } from "./batch.js";
 import { Bytes } from "./bytes.js";
 import { originOf } from "./reader.js";
 import {
@@ -101,7 +101,7 @@ export class Client extends Source {
    */
   async atomicBatch(operations: readonly WriteOperation[], options: Copies = {}): Promise<(Version | undefined)[]> {
     const request = batchRequest(operations, options, true);
-    const { items } = await this.#transport.call<{ items: Fields[] }>(request, options.signal).catch(explainOlderNode);
+    const { items } = await this.#transport.call<{ items: Fields[] }>(request, options.signal);
     return items.map(({ uuid, timestamp }) => (uuid ? { uuid, timestamp } : undefined));
   }
 

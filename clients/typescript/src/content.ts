@@ -2,6 +2,7 @@ import type { Snapshot } from "./cache.js";
 import { digestOf } from "./digest.js";
 import { Load } from "./load.js";
 import type { Span, Update } from "./stream.js";
+import { paced } from "./time.js";
 import type { Entry } from "./values.js";
 
 /**
@@ -12,7 +13,7 @@ const RELOAD_INTERVAL = 600_000;
 /** The delay of the next reload, if the node has lacked writes that the copy has. */
 const RELOAD_RETRY = 60_000;
 /** The delay of a reload that has a reason. Further reasons in this time need no reload of their own. */
-const RELOAD_SOON = 1000;
+const RELOAD_SOON = paced(1000);
 /** A reload that is due within this time may still change what the copy has. */
 const RELOAD_HORIZON = 2000;
 /** How long a node that was cut off may take to get what the cache has, once it has contact again. */
@@ -35,7 +36,7 @@ export class Content {
   entries = new Map<string, Entry>();
   /** By the wall clock, which goes on while a laptop sleeps. */
   currentAt = -Infinity;
-  /** The cursor at which the entries were published. A node of 0.2 gives none. */
+  /** The cursor at which the entries were published. */
   position: string | undefined;
   isLoaded = false;
   /** Whether a load has removed all values without proof that they were deleted, and nothing has arrived since. */
@@ -248,7 +249,7 @@ export class Content {
     const changed = this.#applyPending((loading ?? this).entries);
     if (loading && (!this.#isCaughtUp || this.#holdsBack(loading))) return undefined;
     if (loading || (cutOffAt === undefined && !this.isLagging)) this.currentAt = cutOffAt ?? Date.now();
-    if (this.#isCaughtUp || position === undefined) this.position = position;
+    if (this.#isCaughtUp) this.position = position;
     if ((loading ?? this).entries.size) this.isEmptied = false;
     else if (loading && this.#mayLoseValues(loading)) this.isEmptied = true;
     const names = loading ? this.#replace(loading.entries) : changed;

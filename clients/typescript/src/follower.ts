@@ -8,11 +8,11 @@ import { barePrefix, keyPath } from "./request.js";
 import { isMisrouted, remedyFor } from "./retry.js";
 import type { Condition } from "./rollcall.js";
 import type { Update } from "./stream.js";
-import { atMost, link } from "./time.js";
+import { atMost, link, paced } from "./time.js";
 import { describe } from "./warnings.js";
 
 /** The milliseconds between two searches for expired values. */
-const EXPIRY_INTERVAL = 1000;
+const EXPIRY_INTERVAL = paced(1000);
 /** A copy that is older, in milliseconds, may be the one that lags, and so repairs no cache file. */
 const MAX_AGE = 3000;
 

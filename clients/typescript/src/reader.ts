@@ -38,10 +38,9 @@ async function followUntilRepositioned(stream: Stream, follower: Follower, rollC
     stream.forget(follower.receive(update, stream.cutOffAt, stream.staleAt));
     if ("calls" in update && update.calls) rollCalls.answer(update.calls);
     if (content.isResuming && !wasResuming && content.position) return stream.rewind(content.position);
-    // Permissions can also change at an offline edge, or a node that is cut off. One of 0.2 gives no position, and
-    // would take writes back.
+    // Permissions can also change at an offline edge, or a node that is cut off.
     const kind = follower.error instanceof Lapse && follower.error.kind;
-    const isServed = !follower.error || kind === "stale" || (kind === "cut-off" && content.position);
+    const isServed = !follower.error || kind === "stale" || kind === "cut-off";
     if (isServed && content.isReloadDue) return stream.reload();
   }
 }

@@ -1,11 +1,12 @@
 // What can help after a failed attempt. Times are milliseconds.
 import type { KvsError } from "./errors.js";
+import { paced } from "./time.js";
 
 export const DEFAULT_TIMEOUT = 30_000;
 /** A node that takes longer for a read counts as frozen. The time doubles with each such attempt. */
 export const FIRST_PATIENCE = 3000;
 /** How long a node that is cut off is used before another one is tried. */
-export const CUT_OFF_TURN = 5000;
+export const CUT_OFF_TURN = paced(5000);
 /** The errors of connections that have failed before a node could read a request. Browsers do not reveal that. */
 export const unsent = new WeakSet<object>();
 
@@ -37,7 +38,7 @@ export function isTimeout(error: KvsError): boolean {
 export function backoff(failures: number, servers: number, error: KvsError): number {
   if (failures % servers && remedyFor(error) !== "wait") return 0;
   // Clients that have lost the same node must not come back in step.
-  return error.retryAfter * 1000 + 25 * (1 + Math.random()) * 2 ** Math.min(failures / servers, 6);
+  return error.retryAfter * 1000 + paced(25) * (1 + Math.random()) * 2 ** Math.min(failures / servers, 6);
 }
 
 /** Browsers do not reveal why a connection has failed. */

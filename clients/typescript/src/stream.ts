@@ -1,4 +1,5 @@
-import { KvsError } from "./errors.js";
+import { TextDecoder } from "#platform";
+import { fromProblem, KvsError } from "./errors.js";
 import { parse } from "./json.js";
 import { Lapse } from "./lapses.js";
 import { Orders } from "./orders.js";
@@ -12,6 +13,9 @@ import { type Change, type Fields, toPut } from "./values.js";
 
 /** The milliseconds of three heartbeats. */
 const MAX_SILENCE = 6000;
+const NO_SETTLING =
+  "the stream lacks Preference-Applied: settle, so the node is too old or a proxy removes headers; " +
+  "upgrade the nodes to 0.5 or later, or let the proxy pass the headers Prefer and Preference-Applied";
 
 /** The updates with a cursor are those that a watch delivers. */
 export type Update =
@@ -34,13 +38,13 @@ export type Span = [number, number];
 /** What only a copy learns about a change. */
 interface Details {
   timestamp?: number;
-  /** Why the node has sent a reset. Nodes before 0.4 omit it. */
+  /** Why the node has sent a reset. */
   cause?: string;
   /** The writes from before a reload that the node lacks. */
   lacks?: Span;
   isWhole?: boolean;
   now?: number;
-  /** The stream's cursor, if the node marks the ends of writes. */
+  /** The stream's cursor. */
   position?: string;
 }
 
@@ -64,7 +68,6 @@ export class Stream {
   #node: string;
   #needsSession: boolean;
   #hasSearched = false;
-  #isSettling = false;
   readonly #orders: Orders;
   readonly #copy: Copy | undefined;
   /** The last cursor before a reload. */
@@ -125,9 +128,7 @@ export class Stream {
     const [connection, parser] = [link(new AbortController(), signal), new Parser()];
     try {
       const response = await within(MAX_SILENCE, undefined, (s) => this.#open(s), connection);
-      const applied: string[] = response.headers.get("preference-applied")?.match(/[^,\s=]+/g) ?? [];
-      this.#isSettling = applied.includes("settle");
-      if (this.cursor === "start") yield this.#beginListing(applied.includes("reload"));
+      if (this.cursor === "start") yield this.#beginListing(isApplied(response, "reload"));
       const turnEnd = performance.now() + CUT_OFF_TURN;
       while (this.cutOffAt === undefined || performance.now() < turnEnd) {
         const chunk = await within(MAX_SILENCE, undefined, () => response.read(), connection);
@@ -138,8 +139,6 @@ export class Stream {
           this.cursor = event.id || this.cursor;
           yield update;
         }
-        // A node of 0.2 does not mark the end of a write.
-        if (!this.#isSettling) yield { op: "settled", isWhole: true };
       }
       return new Lapse("cut-off");
     } catch (error) {
@@ -177,6 +176,7 @@ export class Stream {
     if (!response.headers.get("content-type")?.startsWith("text/event-stream")) {
       throw this.transport.errorFor(response, await bodyOf(response));
     }
+    if (this.#copy && !isApplied(response, "settle")) throw await explainNoSettling(response);
     const seconds = response.headers.get("kvs-cut-off");
     // A repeated header arrives as a list, of which the first number counts.
     this.cutOffAt = seconds ? Date.now() - Number.parseFloat(seconds) * 1000 : undefined;
@@ -199,7 +199,7 @@ export class Stream {
   }
 
   #interpret({ name: op, id: cursor, data }: Event): Update {
-    const position = this.#isSettling ? cursor || this.cursor : undefined;
+    const position = cursor || this.cursor;
     switch (op) {
       case "put":
       case "delete":
@@ -218,7 +218,7 @@ export class Stream {
       case "caught-up": {
         this.#needsSession = false;
         const { behind, whole, now, ...rest } = parse<Details & { behind?: boolean; whole?: boolean }>(data || "{}");
-        // A node of 0.3 does not tell which writes it lacks.
+        // Not every cursor shows a node which writes it lacks.
         const lacks: Span | undefined = behind ? (rest.lacks ?? [0, Infinity]) : undefined;
         return this.#copy ? { op, cursor, lacks, isWhole: whole, now, position } : { op, cursor };
       }
@@ -245,4 +245,17 @@ export class Stream {
     // A connection begins with a bare id, which does not show that the node has nothing more to send.
     return op || cursor ? { op: "other" } : { op: "heartbeat", position };
   }
+}
+
+function isApplied({ headers }: Reply, preference: string): boolean {
+  const applied: string[] = headers.get("preference-applied")?.match(/[^,\s=]+/g) ?? [];
+  return applied.includes(preference);
+}
+
+async function explainNoSettling(response: Reply): Promise<KvsError> {
+  // A node takes a browser for an `EventSource`. Instead of a 429 or 503, that gets a stream with only the time to wait.
+  const [, pause] = new TextDecoder().decode(await response.read()).match(/^retry: (\d+)/) ?? [];
+  if (pause) return new KvsError("the node cannot serve the stream now", { retryAfter: Number(pause) / 1000 });
+  // This counts as the response of another server, since the next address may lead to a suitable node.
+  return fromProblem({ type: "", status: 200, detail: NO_SETTLING });
 }

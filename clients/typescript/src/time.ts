@@ -1,4 +1,11 @@
 const MAX_DELAY = 2 ** 31 - 1;
+/** This is set only in the conformance suite, whose README explains it. A browser has no `process`. */
+const SPEEDUP = Number(globalThis.process?.env?.KVS_CONFORMANCE_SPEEDUP) || 1;
+
+/** The length of a pause. A limit for a response is no pause, since a busy machine needs all of it. */
+export function paced(milliseconds: number): number {
+  return milliseconds / SPEEDUP;
+}
 
 /** Runs a step with the controller's signal, which aborts after a time or with the caller's signal. */
 export async function within<T>(

@@ -6,8 +6,8 @@ import { Bytes, Client, decode, FakeStore, KvsError } from "../dist/index.js";
 import { parse, stringify } from "../dist/json.js";
 
 const emitter = new EventEmitter();
-const changed = on(emitter, "change");
-const calls = [];
+const [calls, copies] = [[], []];
+let changed = on(emitter, "change");
 let client, fake, changes, live, bound, lastCopy, refuseLast, held, release, isThrowing;
 
 const Settings = z.object({
@@ -56,6 +56,14 @@ function refuser(copy, present) {
 }
 
 const commands = {
+  async reset({ variables }) {
+    release?.();
+    await Promise.all([changes?.return(), changed.return(), ...copies.splice(0).map((copy) => copy.close())]);
+    client = fake = changes = live = bound = held = isThrowing = undefined;
+    [calls.length, changed] = [0, on(emitter, "change")];
+    for (const name of Object.keys(process.env)) if (name.startsWith("KVS_")) delete process.env[name];
+    Object.assign(process.env, variables);
+  },
   connect(c) {
     client = new Client({ timeoutMs: c.timeout * 1000 });
   },
@@ -83,6 +91,7 @@ const commands = {
       return record({ names, values: valuesOf(copy) });
     };
     lastCopy = live = await (fake ?? client).live(key, { cache, defaults, onChange });
+    copies.push(live);
     refuseLast = refuser(live, () => live.snapshot());
   },
   changed: async () => (await changed.next()).value[0],
@@ -95,6 +104,7 @@ const commands = {
   async bind({ key, cache, defaults, untyped }) {
     const [source, options] = [fake ?? client, { cache, defaults, onChange: (value) => record({ value }) }];
     lastCopy = bound = await (untyped ? source.bind(key, options) : source.bind(key, Settings, options));
+    copies.push(bound);
     refuseLast = refuser(bound, () => bound.value);
   },
   bound() {

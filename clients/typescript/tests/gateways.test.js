@@ -6,7 +6,7 @@ import net from "node:net";
 import { test } from "node:test";
 import zlib from "node:zlib";
 import { Client } from "../dist/index.js";
-import { CAUGHT_UP, certificate, listen, put } from "./servers.js";
+import { CAUGHT_UP, certificate, listen, put, SETTLING } from "./servers.js";
 
 const ENTRY = `{"data":1}`;
 
@@ -80,7 +80,7 @@ test("a stream does not ask for compression, but is decompressed as it arrives",
   let asked;
   const client = await clientOf(t, ({ headers }, response) => {
     asked = headers["accept-encoding"];
-    response.writeHead(200, { "content-type": "text/event-stream", "content-encoding": "gzip" });
+    response.writeHead(200, { ...SETTLING, "content-encoding": "gzip" });
     response.write(zlib.gzipSync(put("a", 1) + CAUGHT_UP, { finishFlush: zlib.constants.Z_SYNC_FLUSH }));
   });
   const config = await client.live("");
@@ -132,8 +132,19 @@ test("a watch logs each outage once, unless its first reconnection succeeds", as
   );
 });
 
+test("a copy waits if its node postpones the stream, as it does for a browser", async (t) => {
+  let requests = 0;
+  function handle(_, response) {
+    if (requests++) response.writeHead(200, SETTLING).write(put("a", 1) + CAUGHT_UP);
+    else response.writeHead(200, { "content-type": "text/event-stream" }).end("retry: 10\n\n");
+  }
+  const config = await (await clientOf(t, handle, { warn() {} })).live("");
+  await config.close();
+  assert.equal(config.get("a"), 1);
+});
+
 test("a repeated header Kvs-Cut-Off still gives a copy its age", async (t) => {
-  const headers = { "content-type": "text/event-stream", "kvs-cut-off": ["9", "9"] };
+  const headers = { ...SETTLING, "kvs-cut-off": ["9", "9"] };
   const client = await clientOf(t, (_, response) => response.writeHead(200, headers).write(CAUGHT_UP), { warn() {} });
   const config = await client.live("");
   await config.close();

@@ -12,6 +12,7 @@ export const put = (key, order) =>
   `event: put\nid: ${order}\ndata: ${JSON.stringify({ key, order: `${order}`, uuid: `${order}`, data: order })}\n\n`;
 export const CAUGHT_UP = "event: caught-up\nid: 0\ndata: {}\n\n";
 export const SETTLED = `event: settled\ndata: {"whole":true}\n\n`;
+export const SETTLING = { "content-type": "text/event-stream", "preference-applied": "settle=10" };
 
 /** Returns the address. */
 export async function listen(t, server) {
@@ -29,7 +30,7 @@ export async function streaming(t, events, settings) {
   const streams = [];
   const server = http.createServer((request, response) => {
     if (request.headers.accept !== "text/event-stream") return response.end(`{"cursor": "0"}`);
-    response.writeHead(200, { "content-type": "text/event-stream", "preference-applied": "settle=10" }).write(events);
+    response.writeHead(200, SETTLING).write(events);
     const heartbeat = setInterval(() => response.write(":\n\n"), 1000);
     streams.push(response.on("close", () => clearInterval(heartbeat)));
   });

@@ -28,6 +28,7 @@ pub(crate) mod follow;
 pub(crate) mod lists;
 pub(crate) mod live;
 pub(crate) mod node;
+mod pace;
 pub(crate) mod past;
 pub(crate) mod retry;
 mod roll_calls;

@@ -6,7 +6,6 @@ from typing import Self, Unpack
 from . import _batch, _pages
 from ._async_io import AsyncIo
 from ._copy import Copy
-from ._errors import KvsError
 from ._follower import Followers
 from ._io import Io
 from ._request import Copies, PutOptions, Request, WriteOptions, key_path, present, write
@@ -70,11 +69,7 @@ class AsyncClient(AsyncSource):
         self, operations: Sequence[_batch.Put | _batch.Delete], **copies: Unpack[Copies]
     ) -> Sequence[Version | None]:
         """Executes all of up to 1,000 puts and deletes, or none."""
-        try:
-            response = await self._transport.call(_batch.request(operations, copies, atomic=True))
-        except KvsError as error:
-            _batch.explain_older_node(error)
-            raise
+        response = await self._transport.call(_batch.request(operations, copies, atomic=True))
         return [_batch.version(*pair) for pair in zip(operations, response["items"], strict=True)]
 
     async def watch(self, prefix: str = "", *, after: str = "now") -> AsyncGenerator[Change]:

@@ -62,12 +62,6 @@ def version(operation: Put | Delete, fields: dict[str, Any]) -> Version | None:
     return Version(fields["uuid"], fields["timestamp"]) if isinstance(operation, Put) else None
 
 
-def explain_older_node(error: KvsError) -> None:
-    # An `OutcomeUnknownError` has the code of the last attempt, but an earlier one may have been applied.
-    if type(error) is KvsError and error.code == "content-wrong" and "unknown field `atomic`" in str(error):
-        error.args = (f"{error}; nothing was written, since atomic batches need a node of release 0.3 or later",)
-
-
 def _item(operation: Operation) -> tuple[dict[str, object], Effect]:
     match operation:
         case Get(key):

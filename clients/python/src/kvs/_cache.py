@@ -14,10 +14,11 @@ from typing import NamedTuple
 from . import _json
 from ._errors import KvsError, log
 from ._fork import guard
+from ._pace import paced
 from ._values import Entry, encode, to_entry, value_fields
 
 # The seconds between two checks whether another process has replaced the file.
-_CHECK_INTERVAL = 2
+_CHECK_INTERVAL = paced(2)
 
 
 class State(NamedTuple):

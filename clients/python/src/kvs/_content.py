@@ -7,6 +7,7 @@ from collections.abc import Container, Iterable, Mapping
 from time import monotonic
 
 from ._fork import guard
+from ._pace import paced
 from ._values import Entry
 
 # The name of the prefix's own value.
@@ -129,7 +130,7 @@ class Content:
                 expiries = {name: entry.expires for name, entry in self.entries.items() if entry.expires}
                 self._apply({name: None for name, expires in expiries.items() if expires <= now})
                 # Many keys that expire in turn must not cause a search for each.
-                self._next_expiry = max(min(expiries.values(), default=math.inf), now + 1000)
+                self._next_expiry = max(min(expiries.values(), default=math.inf), now + paced(1) * 1000)
 
     def digest(self) -> str:
         """Identifies the versions of the entries, so that a node that has the same ones need not list them."""

@@ -15,6 +15,7 @@ from ._content import Content
 from ._errors import KvsError, log
 from ._fork import guard
 from ._io import ClosedError, Io, run
+from ._pace import paced
 from ._request import prefix_of
 from ._resumption import Resumption
 from ._secrets import shown_key
@@ -228,7 +229,7 @@ class Copy(ABC):
 
     async def _save(self) -> None:
         await self.flush()
-        await self.io.sleep(1)
+        await self.io.sleep(paced(1))
 
 
 class Handle[C: Copy]:

@@ -13,6 +13,7 @@ from ._errors import InvalidConfigError, KvsError, UnavailableError, log
 from ._fork import guard, register
 from ._io import ClosedError, Io
 from ._orders import Orders
+from ._pace import paced
 from ._position import Position
 from ._retry import Remedy, is_misrouted, remedy_for
 from ._roll_call import Respondent
@@ -23,6 +24,8 @@ from ._values import Change
 # A change of permissions causes no events for the keys that it reveals or hides.
 # Each pause is a random one between these seconds, so that copies that started together do not reload together.
 _RELOAD_INTERVAL = 300, 600
+# The seconds until a reload that has a reason. Further reasons in this time need no reload of their own.
+_RELOAD_DELAY = paced(1)
 # The seconds until the next reload if the node has lacked some of the copy's writes.
 _BEHIND_INTERVAL = 60
 # So long after a node has regained contact, its first content still has to cover the cache file.
@@ -181,8 +184,6 @@ class Follower:
             self._apply(stream.decode(event))
             if not stream.is_open():
                 break
-        if events and "settle" not in stream.applied:
-            self._settle()
         self._is_applying = False
         if stream.cut_off_at is not None:
             self._content.current_at = min(self._content.current_at, stream.cut_off_at)
@@ -192,8 +193,8 @@ class Follower:
         # A load would discard the changes that wait for their publication, whereas their orders would stay.
         if self._position.is_from_file and self._content.pending:
             return False
-        # Permissions can also change at an offline edge, or a node that is cut off. One of 0.2 would take writes back.
-        is_cut_off = self._stream.cut_off_at is not None and "settle" in self._stream.applied
+        # Permissions can also change at an offline edge, or a node that is cut off.
+        is_cut_off = self._stream.cut_off_at is not None
         is_served = self.copy.outage in (None, self._stale) or (is_cut_off and self._stream.is_open())
         return is_served and self._is_caught_up and not self._content.is_loading and monotonic() > self._reload_at
 
@@ -251,7 +252,7 @@ class Follower:
                 self._catch_up(lacks, is_whole=is_whole)
             # A load lists the metadata that exists, which is no change.
             case "metadata" | "rights" if self._is_caught_up or update == "rights":
-                self._reload_within(1)
+                self._reload_within(_RELOAD_DELAY)
             case Settled(is_whole=True, calls=calls):
                 self._settle()
                 self._respondent.answer(self._stream.url(), calls, is_loading=self._is_loading())
@@ -271,8 +272,8 @@ class Follower:
         self._reload_within(_BEHIND_INTERVAL)
 
     def _publish(self) -> None:
-        has_cursor, was_loading = self._is_caught_up and "settle" in self._stream.applied, self._content.is_loading
-        self._content.publish(self._stream.cursor if has_cursor else "", is_continuous=self._position.is_continuous)
+        cursor, was_loading = self._stream.cursor if self._is_caught_up else "", self._content.is_loading
+        self._content.publish(cursor, is_continuous=self._position.is_continuous)
         if was_loading:
             self._position.note_replacement()
 
@@ -286,7 +287,7 @@ class Follower:
         self._reload_within(_BEHIND_INTERVAL if lacks else SystemRandom().uniform(*_RELOAD_INTERVAL))
         # Only a strict request tells an empty prefix from a forbidden one.
         if is_first and not self.copy.is_strict and not self._content.entries:
-            self._reload_within(1)
+            self._reload_within(_RELOAD_DELAY)
         if self.copy.cache:
             self.copy.cache.renew()
 
@@ -337,6 +338,9 @@ class Follower:
     def _fail(self, error: KvsError) -> None:
         self._stream.leave(error)
         is_refusal = remedy_for(error) == Remedy.GIVE_UP
-        self.copy.report(error, error.code if is_refusal or not error.status else "")
+        if is_refusal:
+            self.copy.report(error, error.code or str(error.status))
+        else:
+            self.copy.report(error, "" if error.status else error.code)
         if is_refusal and not self._content.is_loaded and (not is_misrouted(error) or self._stream.has_tried_all()):
             self._refusal = self._refusal or error

@@ -1,12 +1,7 @@
 """What the cursor of a copy proves about a load that replaces its content."""
 
-from time import monotonic
-
 from ._content import Content
 from ._orders import Orders
-
-# Programs for 0.3 expect that a node which is cut off only for a moment does not empty their cache file at the start.
-_EMPTY_START_SECONDS = 20
 
 
 class Position:
@@ -20,13 +15,10 @@ class Position:
         self._was_reset = False
         # The orders of the changes that were applied on top of the file.
         self._orders: Orders | None = None
-        self._spares_file_until = monotonic() + _EMPTY_START_SECONDS
 
     def vouches_for_load(self) -> bool:
         """Whether a complete load may be published even if its node is cut off."""
-        content = self._content
-        is_spared = monotonic() < self._spares_file_until and not (content.is_loaded or any(content.pending.values()))
-        return self.is_continuous and not is_spared and not content.has_loaded_older_value()
+        return self.is_continuous and not self._content.has_loaded_older_value()
 
     def note_listing(self, *, is_reload_applied: bool) -> None:
         self.is_continuous, self._was_reset = is_reload_applied, False

@@ -41,7 +41,7 @@ class Resumption:
                 io.spawn(reader)
 
     def note_callback(self) -> None:
-        """Programs for 0.2 expect no callback in a process that has not used the client."""
+        """Warns once, since an application may not expect a callback in a process that has not used the client."""
         if self._readers and not self._choice:
             self._choice = "always"
             log.getChild("fork").warning(_ADVICE)

@@ -4,6 +4,7 @@ import random
 from enum import Enum, auto
 
 from ._errors import KvsError, NetworkError
+from ._pace import paced
 
 
 class Remedy(Enum):
@@ -47,7 +48,7 @@ def backoff(failures: int, servers: int, error: KvsError) -> float:
     if failures % servers and remedy_for(error) != Remedy.WAIT:
         return 0
     # Clients that have lost the same node must not come back in step.
-    return error.retry_after + random.uniform(0.025, 0.05) * (1 << min(failures // servers, 6))
+    return error.retry_after + paced(random.uniform(0.025, 0.05)) * (1 << min(failures // servers, 6))
 
 
 def _is_lasting(error: KvsError) -> bool:

@@ -9,7 +9,6 @@ from typing import Any, TypedDict, Unpack, overload
 
 from ._bound import AsyncBound, Binding, Bound
 from ._copy import CANNOT_AWAIT, Copy
-from ._errors import log
 from ._io import Io, run
 from ._live import AsyncLive, Live, NamedCopy
 from ._request import check_names
@@ -73,9 +72,8 @@ class Source(_Origin):
         `defaults`, which stand for missing names. `on_change` gets the copy and the names that have changed, in another
         thread. For its own reads, the copy stands still until it returns.
         """
-        # Programs for 0.2 start with such a callback, so it cannot be refused.
         if iscoroutinefunction(on_change):
-            log.error(CANNOT_AWAIT)
+            raise TypeError(CANNOT_AWAIT)
         live = Live(copy := NamedCopy(self._new_io(), prefix, cache_file, defaults), self)
         copy.on_change = partial(on_change, live) if on_change else None
         run(self._start(copy))

@@ -12,7 +12,7 @@ import httpx
 from . import _json
 from ._connection import Connection
 from ._content import Span
-from ._errors import KvsError
+from ._errors import KvsError, from_problem
 from ._io import Io
 from ._orders import Orders
 from ._request import Request, key_path
@@ -25,6 +25,10 @@ CUT_OFF = "the node reaches no other member"
 # The seconds of three heartbeats.
 _MAX_SILENCE = 6
 _HEADERS = {"accept": "text/event-stream", "accept-encoding": "identity", "kvs-heartbeat": "2"}
+_NO_SETTLING = (
+    "the stream lacks Preference-Applied: settle, so the node is too old or a proxy removes headers; "
+    "upgrade the nodes to 0.5 or later, or let the proxy pass the headers Prefer and Preference-Applied"
+)
 
 
 @dataclass(frozen=True)
@@ -36,7 +40,7 @@ class Repeated:
 
 @dataclass(frozen=True)
 class Reset:
-    """Only nodes from 0.4 on name a `cause`."""
+    """Changes were missed, and all keys follow."""
 
     cause: str
 
@@ -156,10 +160,10 @@ class Stream:
         session = await transport.session_for(self._node, deadline) if self._needs_session else []
         connection = self._connection = Connection(self._io, transport.pool.network, transport.url(self._node))
         sender = partial(connection.request, connect_by=deadline, deadline=deadline)
-        response = await transport.send(connection.url, self._request(), session, sender)
+        response = await transport.send(connection.url, request := self._request(), session, sender)
         if not response.headers.get("content-type", "").startswith("text/event-stream"):
             raise transport.error_for(await connection.complete(response, deadline))
-        self._note(response.headers)
+        self._note(response.headers, needs_settling="settle" in request.headers["prefer"])
 
     def _request(self) -> Request:
         query, headers = {"values": "true"}, _HEADERS | {"prefer": ", ".join(self._preferences())}
@@ -169,8 +173,11 @@ class Stream:
             headers["last-event-id"] = self.cursor
         return Request("GET", self._path, query, headers)
 
-    def _note(self, headers: httpx.Headers) -> None:
+    def _note(self, headers: httpx.Headers, *, needs_settling: bool) -> None:
         self.applied = {item.partition("=")[0] for item in headers.get_list("preference-applied", split_commas=True)}
+        if needs_settling and "settle" not in self.applied:
+            # This counts as the response of another server, since the next address may lead to a suitable node.
+            raise from_problem({"type": "", "status": 200, "detail": _NO_SETTLING})
         seconds = headers.get("kvs-cut-off", "")
         self.cut_off_at = monotonic() - int(seconds) if seconds.isdecimal() else None
         self.stale_at = None
@@ -189,7 +196,7 @@ class Stream:
             case "caught-up":
                 self._needs_session = False
                 fields = _json.loads(event.data or "{}")
-                # A node of 0.3 does not tell which writes it lacks.
+                # Not every cursor shows a node which writes it lacks.
                 first, last = fields.get("lacks", (0, math.inf))
                 lacks = (float(first), float(last)) if fields.get("behind") else None
                 return CaughtUp(lacks, _time_in(fields), fields.get("whole") is not False)
@@ -210,5 +217,5 @@ class Stream:
 
 
 def _time_in(fields: dict[str, float]) -> float | None:
-    """Nodes of 0.2 send none."""
+    """Only the stream of a copy has the time."""
     return float(fields["now"]) if "now" in fields else None

@@ -25,6 +25,7 @@ from ._errors import (
 from ._fork import guard, register
 from ._hook import Attempt, observed
 from ._io import Io
+from ._pace import paced
 from ._pool import Pool
 from ._request import Effect, Request, check_names
 from ._resumption import Resumption
@@ -34,7 +35,7 @@ from ._settings import Connector, Servers, Settings
 # A node that takes more seconds for a read counts as frozen. The time doubles with each such attempt.
 FIRST_PATIENCE = 3.0
 # How long a node that is cut off is used before another one is tried.
-CUT_OFF_TURN = 5.0
+CUT_OFF_TURN = paced(5)
 # Proxies commonly allow 8 KiB for a header.
 _MAX_SESSION_BYTES = 6000
 _TOKEN_ADVICE = "the token in KVS_SECRET_TOKEN is never renewed, so mount the Secret at /var/run/kvs"

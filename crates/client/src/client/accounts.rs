@@ -9,9 +9,8 @@ use uuid::Uuid;
 
 use super::{Client, add_parameter, with_json};
 use crate::{
-    ClientError, CreatedToken, ErrorCode, Explanation, Group, GroupMember, GroupPatch,
-    GroupReference, NewAccount, NewToken, Page, RotateKeys, RotatedKeys, Token, TokenKey, User,
-    UserPatch, WhoAmI,
+    ClientError, CreatedToken, Explanation, Group, GroupMember, GroupPatch, GroupReference,
+    NewAccount, NewToken, Page, RotateKeys, RotatedKeys, Token, TokenKey, User, UserPatch, WhoAmI,
 };
 
 /// The most items of a page.
@@ -94,16 +93,11 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Problem`] unless the caller is in the group, or has `admin:resources:update` for the key or
-    /// `admin:groups:read`. Nodes before 0.5 require the last of these.
+    /// `admin:groups:read`.
     pub async fn group_id(&self, name: &str, key: &str) -> Result<Uuid, ClientError> {
         let mut url = self.account_url("groups", &[name, "id"]);
         add_parameter(&mut url, "key", Some(key));
-        match self.get_json(url).await {
-            Err(error) if error.code() == Some(ErrorCode::NoRoute) => {
-                Ok(self.group(name).await?.id)
-            }
-            found => found.map(|GroupReference { id }| id),
-        }
+        self.get_json(url).await.map(|GroupReference { id }| id)
     }
 
     /// Changes a group.

@@ -107,7 +107,7 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Problem`] with the status 409 if you have to discard what you have read, and begin again at
-    /// [`ChangesQuery::START`]. Nodes of earlier releases return 400 unless the query has only one prefix and a cursor.
+    /// [`ChangesQuery::START`].
     pub async fn poll_changes(
         &self,
         query: &ChangesQuery,

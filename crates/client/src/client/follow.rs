@@ -4,7 +4,6 @@
 //! used until there is a better one.
 
 mod copying;
-mod held;
 pub(crate) mod listing;
 pub(crate) mod read;
 mod rotation;
@@ -17,17 +16,15 @@ use futures_util::future::{BoxFuture, OptionFuture};
 use kvs_types::causes::with_root_cause;
 use tokio::time::{Instant, sleep, timeout};
 
-use self::held::Held;
 use self::rotation::Rotation;
 use super::Client;
 use super::endpoint::SESSION_WAIT;
+use super::pace::paced;
 use super::retry;
 use super::servers::{SECOND, Servers};
 use super::watch::Received;
-use super::watch::copying::{Opening, Preferences, Start};
 use crate::{
-    Change, ChangesQuery, ClientError, Endpoint, Endpoints, ErrorClass, ErrorCode, Selection,
-    Watch, WatchUpdate,
+    ChangesQuery, ClientError, Endpoint, Endpoints, ErrorClass, ErrorCode, Watch, WatchUpdate,
 };
 
 /// The time of three heartbeats.
@@ -49,8 +46,6 @@ pub struct Follow {
     /// What the next connection begins to watch.
     query: Option<ChangesQuery>,
     watch: Option<Watch>,
-    /// Only for [`Self::watch_settled`].
-    held: Option<Held>,
     connection: Option<Connection>,
     is_starting: bool,
     /// Those of [`Self::failures`] that came after the last update.
@@ -67,13 +62,6 @@ pub enum FollowEvent {
     Connected(Endpoint),
     /// The node has sent an update.
     Update(WatchUpdate),
-    /// The changes since the last such event, for [`Follow::watch_settled`]. There may be none.
-    Settled {
-        /// In the order in which they were received.
-        changes: Vec<Change>,
-        /// Whether all changes so far have every atomic batch whole. If not, the node has had no proof for 10 seconds.
-        is_whole: bool,
-    },
     /// The node is cut off, and the next connection is to a better one.
     Leaving,
     /// The connection or the attempt to connect has failed. Another attempt follows.
@@ -123,7 +111,6 @@ impl Follow {
             rotation: Rotation::new(source),
             query: None,
             watch: None,
-            held: None,
             connection: None,
             is_starting: true,
             interruptions: 0,
@@ -158,18 +145,6 @@ impl Follow {
         self.disconnect();
     }
 
-    /// As [`Self::watch`], but [`Self::next_event`] returns changes only together, as [`FollowEvent::Settled`].
-    pub fn watch_settled(&mut self, mut query: ChangesQuery) {
-        query.copying = Some(Preferences { only_settles: true, ..Preferences::default() });
-        self.held.get_or_insert_default();
-        self.watch(query);
-    }
-
-    /// As [`Self::watch_settled`], for the values of a selection.
-    pub fn select(&mut self, selection: &Selection) {
-        self.watch_settled(selection.changes());
-    }
-
     /// From now on, refuses nodes of other stores, and accepts those that lack a part of the session.
     pub const fn finish_start(&mut self) {
         self.is_starting = false;
@@ -196,14 +171,7 @@ impl Follow {
     /// As [`Self::next`], and also returns each change of the connection.
     pub async fn next_event(&mut self) -> FollowEvent {
         loop {
-            let Some(received) = self.step().await else { continue };
-            let settles = self.opening().is_some_and(|opening| opening.settles);
-            let event = match (&mut self.held, received) {
-                (Some(held), received) => held.take(received, settles),
-                (None, Received::Event(event)) => Some(event),
-                (None, Received::Mark(_)) => None,
-            };
-            if let Some(event) = event {
+            if let Some(Received::Event(event)) = self.step().await {
                 return event;
             }
         }
@@ -215,11 +183,6 @@ impl Follow {
             Some(query) => query.after.as_deref(),
             None => self.watch.as_ref()?.cursor(),
         }
-    }
-
-    /// Whether changes before the [cursor](Self::cursor) have not been returned yet. Another follower would miss them.
-    pub fn holds_changes(&self) -> bool {
-        self.held.as_ref().is_some_and(|held| !held.is_empty())
     }
 
     /// A client of the stream's node, while there is a connection.
@@ -303,7 +266,7 @@ impl Follow {
                 self.disconnect();
                 return Ok(Some(Received::Event(FollowEvent::Leaving)));
             }
-            () = sleep(SECOND) => return Ok(None),
+            () = sleep(paced(SECOND)) => return Ok(None),
         };
         let update = match update {
             Some(update) => update.map_err(|error| with_root_cause(&error)),
@@ -363,12 +326,6 @@ impl Follow {
         // apart. If that has the same cluster file, the node takes the session for one of its own.
         if !self.is_starting && client.is_behind() && is_unknown(client, watch.position()).await {
             return Err(retry::other_store(name));
-        }
-        // A node of 0.2 has not checked that its keys are of the same history.
-        if watch.opening == (Opening { settles: false, start: Start::Reload })
-            && is_unknown(client, watch.position()).await
-        {
-            watch.start_fresh();
         }
         Ok(())
     }

@@ -130,7 +130,7 @@ impl Client {
         format: &str,
     ) -> Result<Url, ClientError> {
         let mut url = self.tree_url(key, options, format)?;
-        // The root has no value, and older nodes do not know the parameter.
+        // The root has no value.
         add_parameter(&mut url, "self", (!key.is_empty()).then_some(true));
         Ok(url)
     }

@@ -39,7 +39,7 @@ impl Client {
         self.send(self.request(Method::GET, self.route("livez"))).await.map(drop)
     }
 
-    /// Returns the name of the node's build, such as `debug`. `None` for a release build, and for older nodes.
+    /// Returns the name of the node's build, such as `debug`. `None` for a release build.
     pub async fn build_profile(&self) -> Result<Option<String>, ClientError> {
         let response = self.send(self.request(Method::GET, self.route("livez"))).await?;
         let profile = response.headers().get(BUILD_PROFILE_HEADER);

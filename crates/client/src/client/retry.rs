@@ -10,6 +10,7 @@ use reqwest::{
 use uuid::Uuid;
 
 use super::Client;
+use super::pace::paced;
 use crate::transport::TlsFault;
 use crate::{BatchItem, BatchRequest, ClientError, ErrorCode, Problem, SESSION_INVALID};
 
@@ -135,7 +136,7 @@ pub(super) fn is_timeout(error: &ClientError) -> bool {
 pub(super) fn backoff(failures: usize, servers: usize, class: ErrorClass) -> Option<Duration> {
     // Clients that have lost the same node must not come back in step.
     let micros = 25_000 + u64::from(Uuid::new_v4().as_fields().0) % 25_000;
-    let pause = Duration::from_micros(micros << (failures / servers).min(6));
+    let pause = paced(Duration::from_micros(micros << (failures / servers).min(6)));
     (failures.is_multiple_of(servers) || class == ErrorClass::Busy).then_some(pause)
 }
 

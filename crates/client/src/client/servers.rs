@@ -11,6 +11,7 @@ use tokio::time::{Instant, timeout};
 
 use self::call::Call;
 use super::Client;
+use super::pace::paced;
 use super::settings::Connector;
 use crate::{CUT_OFF_HEADER, ClientError, Endpoint, Endpoints, Readiness};
 
@@ -150,7 +151,8 @@ impl Servers {
     fn claim_search(&self) -> bool {
         let (mut choice, now) = (self.choice(), Instant::now());
         let (first, last) = choice.searches.unwrap_or((now, now));
-        let is_due = choice.is_cut_off && (now < first + SECOND || now > last + CUT_OFF_TURN);
+        let is_due =
+            choice.is_cut_off && (now < first + SECOND || now > last + paced(CUT_OFF_TURN));
         if is_due {
             choice.searches = Some((first, now));
         }

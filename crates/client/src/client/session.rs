@@ -117,7 +117,7 @@ impl Client {
         }
         // Another cluster may have taken the place of the one that the session is of. With this status, nothing was changed.
         let response = self.execute(anew).await?;
-        // Earlier releases also refuse a valid session while a node is empty. Such a node serves no keys.
+        // Only a node that serves keys shows that the session is of no further use.
         let is_served =
             response.status().is_success() || response.status() == StatusCode::NOT_FOUND;
         let is_of_keys =

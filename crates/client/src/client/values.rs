@@ -15,8 +15,8 @@ use super::{
     with_json, with_json_as,
 };
 use crate::{
-    BatchItem, BatchRequest, BatchResponse, BatchResult, ClientError, ErrorCode, JSON_CONTENT_TYPE,
-    Metadata, MetadataPatch, RestoreRequest, Stored, TransferRequest, Transferred, Value, Written,
+    BatchItem, BatchRequest, BatchResponse, BatchResult, ClientError, JSON_CONTENT_TYPE, Metadata,
+    MetadataPatch, RestoreRequest, Stored, TransferRequest, Transferred, Value, Written,
 };
 
 /// The content type of RFC 7396.
@@ -169,7 +169,7 @@ impl Client {
     /// As [`Client::put_with`], with the flags that clients of Consul read beside the value. They are 0 after any other write.
     ///
     /// # Errors
-    /// As [`Client::put_with`], and with status 400 if the node is of a release without flags.
+    /// As [`Client::put_with`].
     pub async fn put_with_flags(
         &self,
         key: &str,
@@ -310,7 +310,7 @@ impl Client {
     /// allow it. Its condition is not checked.
     ///
     /// # Errors
-    /// Also if the caller may write no key at all, and with status 400 if the node is older than release 0.3.
+    /// Also if the caller may write no key at all.
     pub async fn check_batch(
         &self,
         items: Vec<BatchItem>,
@@ -321,16 +321,16 @@ impl Client {
     /// Executes all of these puts and deletes, or none. Returns their results in the same order.
     ///
     /// # Errors
-    /// The error of the first operation that is refused, whose key it names. Status 422 if the node is older than release
-    /// 0.3. With any problem that has a status from 400 to 499, nothing was written.
+    /// The error of the first operation that is refused, whose key it names. With any problem that has a status from 400 to
+    /// 499, nothing was written.
     pub async fn atomic_batch(
         &self,
         items: Vec<BatchItem>,
     ) -> Result<Vec<BatchResult>, ClientError> {
         let request = self.request(Method::POST, self.route("kv/_batch"));
         let body = BatchRequest { items, atomic: true };
-        let response = self.call::<BatchResponse>(with_json(request, &body)?).await;
-        Ok(response.map_err(explain_older_node)?.items)
+        let response = self.call::<BatchResponse>(with_json(request, &body)?).await?;
+        Ok(response.items)
     }
 
     async fn send_batch(
@@ -345,17 +345,6 @@ impl Client {
             self.call(with_json(request, &BatchRequest { items, atomic: false })?).await?;
         Ok(response.items)
     }
-}
-
-fn explain_older_node(mut error: ClientError) -> ClientError {
-    if let ClientError::Problem(problem) = &mut error
-        && problem.code() == ErrorCode::ContentWrong
-        && problem.detail.contains("unknown field `atomic`")
-    {
-        problem.detail +=
-            "; nothing was written, since atomic batches need a node of release 0.3 or later";
-    }
-    error
 }
 
 /// A proxy that compresses a response makes its `ETag` weak.

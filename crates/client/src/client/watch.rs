@@ -12,12 +12,12 @@ use reqwest::{Method, Response, Url, header::ACCEPT};
 use serde::Deserialize;
 use tokio::time::{Instant, timeout_at};
 
-use self::copying::{Mark, Opening, Standing, Start};
+use self::copying::{Mark, NO_SETTLING, Standing, Start};
 use self::shown::{Novelty, Shown};
 use super::{Client, add_parameter, content_type, seconds, via};
 use crate::transport::Via;
 use crate::{
-    Change, ChangesQuery, ClientError, HEARTBEAT_HEADER, Reset, SESSION_INVALID,
+    Change, ChangesQuery, ClientError, HEARTBEAT_HEADER, Reset,
     sse::{Event, Parser},
 };
 
@@ -54,7 +54,7 @@ pub enum WatchUpdate {
     Older(Change),
     /// See [`WatchEvent::Reset`].
     Reset(Reset),
-    /// All keys have been sent, after [`ChangesQuery::START`] or a reset. Nodes of earlier releases do not report this.
+    /// All keys have been sent, after [`ChangesQuery::START`] or a reset.
     CaughtUp,
     /// The node has reached no other member for this time. The stream goes on, but lacks the writes of other nodes.
     CutOff(Duration),
@@ -80,13 +80,13 @@ pub struct Watch {
     cursor: Option<String>,
     parser: Parser,
     chunks: BoxStream<'static, reqwest::Result<Bytes>>,
-    /// How long the stream may be silent. Nodes of earlier releases promise no heartbeats.
+    /// How long the stream may be silent. There is no limit unless the response promises heartbeats, since a proxy may remove that header.
     max_silence: Option<Duration>,
     /// Since when the caller waits for the next chunk.
     waiting_since: Option<Instant>,
     /// Whether the end of the last chunk has yet to be marked.
     is_reading: bool,
-    pub(super) opening: Opening,
+    pub(super) start: Start,
     pub(super) standing: Standing,
     /// The last time that a node has sent, in Unix milliseconds, and when it arrived.
     pub(super) node_time: Option<(u64, Instant)>,
@@ -115,9 +115,6 @@ impl Client {
     }
 
     /// As [`Client::watch`], for several prefixes, with values, or beginning with the keys that exist.
-    ///
-    /// This works with nodes of earlier releases too, but their changes have no values, and they refuse
-    /// [`ChangesQuery::START`].
     pub async fn watch_with(&self, query: ChangesQuery) -> Result<Watch, ClientError> {
         let mut watch = Watch {
             client: self.clone(),
@@ -129,7 +126,7 @@ impl Client {
             max_silence: None,
             waiting_since: None,
             is_reading: false,
-            opening: Opening::default(),
+            start: Start::default(),
             standing: Standing::default(),
             node_time: None,
             stale: None,
@@ -205,26 +202,24 @@ impl Watch {
         // Nodes limit the streams of a caller.
         (self.chunks, self.parser) = (stream::empty().boxed(), Parser::new(self.query.values));
         self.url = self.query.url(&self.client)?;
-        let mut opened = self.open().await;
-        // Nodes of earlier releases know no parameter but `after`.
-        if self.url.query().is_some() && opened.as_ref().is_err_and(is_invalid_request) {
-            self.url.set_query(None);
-            opened = self.open().await;
-        }
-        let response = opened?;
+        let response = self.open().await?;
         let kind = content_type(&response);
         if !kind.is_some_and(|kind| kind.starts_with(EVENT_STREAM)) {
             let detail = format!("expected {EVENT_STREAM}, received {kind:?}");
             let status = response.status().as_u16();
             return Err(ClientError::unexpected(self.url.clone(), status, detail));
         }
+        if self.query.copying.is_some() && !copying::is_applied(response.headers(), "settle") {
+            let error = ClientError::unexpected(self.url.clone(), 200, NO_SETTLING);
+            return Err(error.through(via(&response).as_ref()));
+        }
         let heartbeat = seconds(&response, HEARTBEAT_HEADER);
         self.max_silence = heartbeat.map(|interval| interval * MISSED_HEARTBEATS);
         (self.waiting_since, self.is_reading, self.stale) = (None, false, None);
-        self.standing = Standing::of(response.headers());
+        self.standing = Standing::default();
         let lists_all = self.is_at_start();
         if let Some(preferences) = &mut self.query.copying {
-            self.opening = preferences.open(response.headers(), lists_all);
+            self.start = preferences.open(response.headers(), lists_all);
         }
         (self.via, self.chunks) = (via(&response), response.bytes_stream().boxed());
         // Without heartbeats, nothing would limit the wait.
@@ -258,24 +253,6 @@ impl Watch {
     /// Closes the stream. The next connection begins after this cursor, or with the next change.
     pub(super) fn seek(&mut self, cursor: Option<String>) {
         (self.chunks, self.cursor) = (stream::empty().boxed(), cursor);
-    }
-
-    /// Closes the stream after a reload at a node of 0.2, and returns whether that was one. The next connection continues
-    /// from the cursor before it.
-    pub(super) fn rewind(&mut self) -> bool {
-        let Some(cursor) = self.take_rewind() else { return false };
-        self.seek(Some(cursor));
-        true
-    }
-
-    /// Makes a reload that has just begun replace the content.
-    pub(super) fn start_fresh(&mut self) {
-        self.take_rewind();
-        self.opening.start = Start::Fresh;
-    }
-
-    fn take_rewind(&mut self) -> Option<String> {
-        self.query.copying.as_mut()?.rewind.take()
     }
 
     /// The last cursor that a node has sent, also if a reload is about to begin.
@@ -330,17 +307,10 @@ impl Watch {
     fn parse(&mut self) -> Result<Option<Received<WatchUpdate>>, String> {
         while let Some(event) = self.parser.pop().map_err(|error| error.to_string())? {
             self.standing.note(&event).map_err(|error| error.to_string())?;
-            if let Some(preferences) = &self.query.copying
-                && let Some((mut mark, now)) =
+            if self.query.copying.is_some()
+                && let Some((mark, now)) =
                     Mark::decode(&event, &mut self.calls).map_err(|error| error.to_string())?
             {
-                // A node of 0.2 does not report that it is behind.
-                if let Mark::CaughtUp { lacks, .. } = &mut mark
-                    && preferences.rewind.is_some()
-                    && (self.client.is_behind() || self.client.cut_off().is_some())
-                {
-                    *lacks = Some(copying::ANY_TIME);
-                }
                 self.node_time = now.map(|now| (now, Instant::now())).or(self.node_time);
                 self.advance(None);
                 return Ok(Some(Received::Mark(mark)));
@@ -371,8 +341,7 @@ impl Watch {
     /// The update, unless it was not requested, or it or a newer one was returned for its key.
     fn if_new(&mut self, update: WatchUpdate) -> Option<WatchUpdate> {
         // A copy also needs the repeated changes, to learn which keys a reload lists.
-        if let Some(preferences) = self.query.copying.as_mut().filter(|it| !it.only_settles) {
-            preferences.rewind.take_if(|_| matches!(update, WatchUpdate::Reset(_)));
+        if self.query.copying.is_some() {
             return Some(update);
         }
         if matches!(update, WatchUpdate::Reset(_)) {
@@ -403,10 +372,6 @@ impl Watch {
     fn unexpected(&self, detail: String) -> ClientError {
         ClientError::unexpected(self.url.clone(), 200, detail).through(self.via.as_ref())
     }
-}
-
-pub(super) fn is_invalid_request(error: &ClientError) -> bool {
-    error.problem().is_some_and(|problem| problem.status == 400 && problem.kind != SESSION_INVALID)
 }
 
 fn decode(event: &Event) -> Result<Option<WatchUpdate>, serde_json::Error> {

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use super::Follow;
-use crate::client::watch::copying::{Opening, Preferences, Standing};
-use crate::{ChangesQuery, Watch};
+use crate::ChangesQuery;
+use crate::client::watch::copying::{Preferences, Standing, Start};
 
 impl Follow {
     /// How the present connection has begun, if there is one.
-    pub(in crate::client) fn opening(&self) -> Option<Opening> {
-        self.connection.as_ref().and(self.watch.as_ref()).map(|watch| watch.opening)
+    pub(in crate::client) fn opening(&self) -> Option<Start> {
+        self.connection.as_ref().and(self.watch.as_ref()).map(|watch| watch.start)
     }
 
     /// The last time that the stream of a live copy had from a node, continued with the monotonic clock.
@@ -52,17 +52,10 @@ impl Follow {
         query.copying.insert(preferences)
     }
 
-    /// Continues the stream after a load, and only within its store.
-    pub(in crate::client) fn finish_load(&mut self) {
-        self.keep_store(true);
-        if self.watch.as_mut().is_some_and(Watch::rewind) {
-            self.disconnect();
-        }
-    }
-
-    pub(super) fn keep_store(&mut self, keeps: bool) {
-        if let Some(preferences) = self.preferences().filter(|it| !it.only_settles) {
-            preferences.keeps_store = Some(keeps);
+    /// Sets whether the stream continues only within its store.
+    pub(in crate::client) fn keep_store(&mut self, keeps: bool) {
+        if let Some(preferences) = self.preferences() {
+            preferences.keeps_store = keeps;
         }
     }
 }

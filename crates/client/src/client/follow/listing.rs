@@ -11,7 +11,7 @@ use serde::Deserialize;
 use tokio::time::{Instant, sleep};
 
 use crate::client::add_parameter;
-use crate::client::watch::copying::Preferences;
+use crate::client::watch::copying::{NO_SETTLING, Preferences};
 use crate::{
     Change, ChangeOp, ChangesQuery, Client, ClientError, ErrorCode, SESSION_INVALID, Selection,
 };
@@ -20,7 +20,7 @@ use crate::{
 const PAGE: u32 = 1_000;
 /// How often to ask a node that has no proof yet.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// A node before 0.4 finds a large prefix by reading its whole store, of which each page passes 10,000 keys.
+/// Writes that never pause could keep adding pages.
 const MAX_PAGES: usize = 100;
 /// A request has the keys below single keys too, and those beside them if it cannot name them all.
 pub(in crate::client) const MAX_UNSELECTED: usize = 10_000;
@@ -50,7 +50,7 @@ pub(super) enum ListingProgress {
     More,
     /// It can be merged.
     Done,
-    /// The node is of release 0.1, is an edge that lacks keys, or would have to read far more than the selection. Read the keys in another way.
+    /// The node is an edge that lacks keys, has lost the cursor, or would have to read far more than the selection. Read the keys in another way.
     Unavailable,
 }
 
@@ -58,7 +58,7 @@ pub(super) enum ListingProgress {
 struct Page {
     items: Vec<Change>,
     next: Option<String>,
-    /// Nodes of 0.2 do not report this.
+    /// A node reports this only if it has got the preference `settle`.
     whole: Option<bool>,
     #[serde(default)]
     behind: bool,
@@ -97,6 +97,9 @@ impl Listing {
             Err(error) if is_unsupported(&error) => return Ok(ListingProgress::Unavailable),
             page => page?,
         };
+        let Some(whole) = whole else {
+            return Err(ClientError::unexpected(self.query.url(client)?, 200, NO_SETTLING));
+        };
         (self.query.after, self.stale) = (Some(cursor), stale.map(Duration::from_secs));
         for change in items {
             self.add(change);
@@ -110,7 +113,7 @@ impl Listing {
                 ListingProgress::More
             });
         }
-        self.is_whole = whole.unwrap_or(true);
+        self.is_whole = whole;
         let now = Instant::now();
         if self.is_whole || *self.deadline.get_or_insert(now + self.patience) <= now {
             return Ok(ListingProgress::Done);
@@ -143,7 +146,7 @@ impl Listing {
 
 impl Client {
     /// Whether the node still awaits writes that a [`Subscriber`](crate::Subscriber) of these keys had at its cursor. That is
-    /// not so if they are lost for good, and nodes before 0.4 do not report it.
+    /// not so if they are lost for good.
     pub async fn is_behind_cursor(
         &self,
         selection: &Selection,
@@ -158,7 +161,7 @@ impl Client {
     }
 }
 
-/// Whether the node does not know the parameters or the cursor of the last page, or is an edge that lacks some keys.
+/// Whether the node cannot use the cursor, or is an edge that lacks some keys.
 fn is_unsupported(error: &ClientError) -> bool {
     let problem = error.problem().filter(|problem| problem.kind != SESSION_INVALID);
     problem.is_some_and(|problem| matches!(problem.status, 400 | super::CURSOR_UNKNOWN))

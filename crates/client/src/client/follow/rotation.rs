@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 
+use crate::client::pace::paced;
 use crate::client::retry;
 use crate::client::servers::SECOND;
 use crate::{ClientError, Endpoint, Endpoints, ErrorClass, Readiness};
@@ -94,7 +95,7 @@ impl Rotation {
             let mut searches = 0_u32;
             loop {
                 searches = searches.saturating_add(1);
-                sleep(MAX_SEARCH_PAUSE.min(SECOND * searches)).await;
+                sleep(paced(MAX_SEARCH_PAUSE.min(SECOND * searches))).await;
                 let mut nodes = source.list().await.unwrap_or_default();
                 nodes.retain(|node| !other_stores.contains(&node.name));
                 let position = nodes.iter().position(|node| node.name == current);

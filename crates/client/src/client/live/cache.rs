@@ -14,7 +14,7 @@ use tokio::{fs, task::spawn_blocking, time::timeout};
 
 use super::now;
 use super::state::{Shared, State};
-use crate::client::{servers::SECOND, trim_prefix};
+use crate::client::{pace::paced, servers::SECOND, trim_prefix};
 use crate::{TreeItem, private_file};
 
 /// How often a copy checks whether another process has replaced its file.
@@ -75,9 +75,10 @@ impl Cache {
     /// Saves changes at most once a second, and a last time when the copy stops.
     pub(super) async fn keep_current(mut self) {
         loop {
-            let _stopped_early = timeout(SECOND, self.shared.wait_for(State::is_stopped)).await;
+            let _stopped_early =
+                timeout(paced(SECOND), self.shared.wait_for(State::is_stopped)).await;
             let is_due = |state: &State| state.is_unsaved || state.is_stopped();
-            while timeout(self.check_interval, self.shared.wait_for(is_due)).await.is_err() {
+            while timeout(paced(self.check_interval), self.shared.wait_for(is_due)).await.is_err() {
                 self.check().await;
             }
             let is_last = self.shared.read().is_stopped();

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::instance::Respondent;
@@ -11,6 +11,7 @@ use super::replica::{Effects, Freshness, Input, Moment, RELOAD_INTERVAL, RELOAD_
 use super::{millis, now};
 use crate::client::follow::listing::{Listing, MAX_UNSELECTED};
 use crate::client::follow::read::Read;
+use crate::client::pace::paced;
 use crate::client::retry;
 use crate::client::servers::SECOND;
 use crate::client::watch::Received;
@@ -20,22 +21,15 @@ use crate::{
     VersionDigest, WatchUpdate,
 };
 
-/// How long the stream may wait for the read that extends the session.
-const SESSION_PATIENCE: Duration = Duration::from_secs(2);
 /// Behind a load balancer, a read may get to a node that lacks a write which the stream has passed. So another one follows
 /// after this time, which then doubles.
 const FIRST_REREAD: Duration = Duration::from_secs(10);
-/// The time in which the changes of one commit arrive, so that they cause one read.
-const COMMIT_TIME: Duration = Duration::from_millis(100);
 
 /// The owner of a replica, which may share it with other tasks.
 pub(super) trait Holder {
     fn apply(&mut self, input: Input, moment: Moment<'_>) -> Effects;
 
     fn inspect<T>(&self, read: impl FnOnce(&Replica) -> T) -> T;
-
-    /// The time by which values expire until a node has sent its own, which one of 0.2 never does.
-    fn time_without_node() -> u64;
 }
 
 #[derive(Debug)]
@@ -46,10 +40,8 @@ pub(super) struct Follower<H> {
     pub(super) proof_wait: Duration,
     /// `None` unless the owner answers roll calls.
     pub(super) respondent: Option<Respondent>,
-    /// Requests wait for the next step, so that a step which is dropped loses nothing.
-    due: Option<Request>,
-    /// Whether the session covers a value of the copy.
-    is_anchored: bool,
+    /// A load by requests waits for the next step, so that a step which is dropped loses nothing.
+    is_read_due: bool,
     was_behind: bool,
     /// Whether the present connection has shown how its node relates to the cursor.
     knows_node: bool,
@@ -68,17 +60,10 @@ pub(super) struct Follower<H> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Loader {
     Stream,
-    /// The stream has only the changes. A node of 0.1 cannot list keys in it, and for a few keys among many that is wasteful.
+    /// The stream has only the changes. Listing a few keys among many in it would be wasteful.
     Requests,
     /// There is no stream. Unlike that, requests pass a proxy that buffers, and extend the session.
     RequestsOnly,
-}
-
-#[derive(Clone, Copy, Debug)]
-enum Request {
-    /// The stream has to show first whether its node is behind or has another store, which a read cannot.
-    Load,
-    Anchor,
 }
 
 /// What has happened in a step. The event is never a change.
@@ -95,8 +80,7 @@ impl<H: Holder> Follower<H> {
             loader,
             proof_wait: SECOND * SETTLE,
             respondent: None,
-            due: None,
-            is_anchored: false,
+            is_read_due: false,
             was_behind: false,
             knows_node: false,
             unselected: 0,
@@ -117,7 +101,7 @@ impl<H: Holder> Follower<H> {
         let position = self
             .holder
             .inspect(|replica| stream.position().or(replica.cursor()).map(str::to_owned));
-        self.due = (self.loader != Loader::Stream).then_some(Request::Load);
+        self.is_read_due = self.loader != Loader::Stream;
         match self.loader {
             Loader::Stream => {
                 let digest = self.take_digest();
@@ -144,27 +128,28 @@ impl<H: Holder> Follower<H> {
     }
 
     /// Ends a load by the stream, and uses requests from now on.
-    pub(super) fn load_by_requests(&mut self, stream: &mut Follow) {
-        (self.loader, self.due) = (Loader::Requests, Some(Request::Load));
+    fn load_by_requests(&mut self, stream: &mut Follow) {
+        (self.loader, self.is_read_due) = (Loader::Requests, true);
         self.extra_versions = HashMap::new();
         self.rewind(stream);
     }
 
     pub(super) fn reload_within(&mut self, pause: Duration) {
-        let at = Instant::now() + spread(pause);
+        // A shorter regular pause would hide from the tests that a copy has missed the reason for a reload.
+        let at = Instant::now() + if pause == RELOAD_SOON { paced(pause) } else { spread(pause) };
         self.reload_at = Some(self.reload_at.map_or(at, |planned| planned.min(at)));
     }
 
     /// Whether a load runs or is about to begin, so that the items may change without another event.
     pub(super) fn has_load_ahead(&self) -> bool {
         self.holder.inspect(Replica::is_loading)
-            || matches!(self.due, Some(Request::Load))
+            || self.is_read_due
             || self.reload_at.is_some_and(|at| at <= Instant::now() + RELOAD_SOON)
     }
 
     /// Sends a request that is due, or waits up to a second for an event.
     pub(super) async fn step(&mut self, stream: &mut Follow) -> Step {
-        if self.ticked_at.elapsed() >= SECOND {
+        if self.ticked_at.elapsed() >= paced(SECOND) {
             self.ticked_at = Instant::now();
             return self.apply(Input::Tick, stream);
         }
@@ -177,17 +162,15 @@ impl<H: Holder> Follower<H> {
             if self.loader == Loader::Stream {
                 self.load(stream);
             } else {
-                (self.due, self.reload_at) = (Some(Request::Load), None);
+                (self.is_read_due, self.reload_at) = (true, None);
             }
         }
-        let may_request = self.knows_node || self.loader != Loader::Requests;
-        let step = match self.due.filter(|_| may_request && stream.client().is_some()) {
-            Some(Request::Load) => Box::pin(self.read(stream)).await,
-            Some(Request::Anchor) => {
-                self.anchor_session(stream).await;
-                Ok(Step::default())
-            }
-            None => self.receive(stream).await,
+        // The stream has to show first whether its node is behind or has another store, which a read cannot.
+        let may_read = self.knows_node || self.loader != Loader::Requests;
+        let step = if self.is_read_due && may_read && stream.client().is_some() {
+            Box::pin(self.read(stream)).await
+        } else {
+            self.receive(stream).await
         };
         step.unwrap_or_else(|error| Step {
             event: Some(FollowEvent::Failed(error)),
@@ -199,10 +182,8 @@ impl<H: Holder> Follower<H> {
         let received = stream.step().await;
         self.knows_node = match &received {
             Some(Received::Event(FollowEvent::Connected(_))) => false,
-            Some(Received::Event(_)) => self.knows_node,
             Some(Received::Mark(Mark::Settled { .. })) => true,
-            // An older node can only send a reset, which comes first.
-            _ => self.knows_node || stream.opening().is_some_and(|opening| !opening.settles),
+            _ => self.knows_node,
         };
         if matches!(received, Some(Received::Mark(Mark::Unchanged))) {
             self.extra_versions = std::mem::take(&mut self.earlier_extra_versions);
@@ -231,12 +212,10 @@ impl<H: Holder> Follower<H> {
     ) -> &'a mut Preferences {
         let preferences = stream
             .reopen(self.holder.inspect(|replica| replica.selection().changes()).after(after));
-        preferences.rewind.take_if(|_| reload.is_none());
         (preferences.reload, preferences.digest) = (reload, None);
         preferences.is_saved = self.holder.inspect(Replica::is_saved);
         preferences.settle = self.proof_wait.as_secs().max(1).try_into().ok();
         preferences.is_instance = self.respondent.is_some();
-        preferences.keeps_store.get_or_insert(false);
         preferences
     }
 
@@ -248,7 +227,7 @@ impl<H: Holder> Follower<H> {
             }
             FollowEvent::Update(WatchUpdate::Reset(_)) => {
                 if self.loader == Loader::Requests {
-                    self.due = Some(Request::Load);
+                    self.is_read_due = true;
                     self.open(stream, None, None);
                 } else if self.holder.inspect(Replica::is_loaded) {
                     // The session may have writes that are lost.
@@ -280,9 +259,6 @@ impl<H: Holder> Follower<H> {
             }
         } else if *op != ChangeOp::Put || change.value.is_some() {
             return Ok(self.apply(Input::Change(change), stream));
-        } else if self.loader == Loader::Requests {
-            self.reread_pause = FIRST_REREAD;
-            self.reload_within(COMMIT_TIME);
         } else {
             // The stream has passed the change, so only a reload can still deliver it.
             self.load(stream);
@@ -302,7 +278,7 @@ impl<H: Holder> Follower<H> {
             Read::Listed(listing) => (listing.is_whole, listing.changes.into_values().collect()),
             Read::Items(items) => (true, items.into_iter().map(as_change).collect()),
         };
-        self.due = None;
+        self.is_read_due = false;
         let is_behind = client.is_behind() || stream.standing().is_behind;
         let step = self.apply(Input::Read { changes, is_behind, is_whole }, stream);
         self.reload_within(if step.effects.has_loaded { self.reread_pause } else { RELOAD_SOON });
@@ -313,7 +289,7 @@ impl<H: Holder> Follower<H> {
     fn apply(&mut self, input: Input, stream: &mut Follow) -> Step {
         let moment = Moment {
             now: now(),
-            node_now: stream.node_time().map_or_else(H::time_without_node, millis),
+            node_now: self.node_now(stream),
             cut_off: stream.cut_off(),
             stale: stream.stale(),
             cursor: stream.position(),
@@ -323,17 +299,9 @@ impl<H: Holder> Follower<H> {
             self.rewind(stream);
         }
         if effects.has_loaded {
-            stream.finish_load();
-            (self.reload_at, self.is_anchored, self.unselected) = (None, false, 0);
+            stream.keep_store(true);
+            (self.reload_at, self.unselected) = (None, 0);
             self.earlier_extra_versions = HashMap::new();
-        }
-        let has_news = effects.has_loaded || !effects.changed.is_empty();
-        if has_news
-            && !self.is_anchored
-            && !standing.recognizes_stores
-            && self.loader == Loader::Stream
-        {
-            self.due = Some(Request::Anchor);
         }
         if let Some(pause) = effects.reload_within {
             self.reload_within(pause);
@@ -350,17 +318,11 @@ impl<H: Holder> Follower<H> {
         Step { event: None, effects }
     }
 
-    /// A node before 0.4 recognizes another store only by the session, which does not cover events. So this reads the newest
-    /// value. A failure is left to the stream, and the next load tries again.
-    async fn anchor_session(&mut self, stream: &mut Follow) {
-        let newest = self
-            .holder
-            .inspect(|replica| replica.items().values().max_by_key(|item| item.timestamp).cloned());
-        if let (Some(newest), Some(client)) = (newest, stream.client()) {
-            drop(timeout(SESSION_PATIENCE, client.get(&newest.key)).await);
-            self.is_anchored = true;
-        }
-        self.due = None;
+    /// The time by which values expire. The clock of this machine may be wrong, so it counts only for those of a cache file.
+    fn node_now(&self, stream: &Follow) -> u64 {
+        let has_only_file = |replica: &Replica| !replica.is_loaded() && !replica.items().is_empty();
+        let own = || if self.holder.inspect(has_only_file) { now() } else { 0 };
+        stream.node_time().map_or_else(own, millis)
     }
 }
 

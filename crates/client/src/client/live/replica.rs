@@ -12,11 +12,10 @@ use std::time::Duration;
 use self::load::{Basis, History, Hold, Load};
 use self::orders::Orders;
 use super::cache::Saved;
-use crate::client::watch::copying::{ANY_TIME, Mark, Opening};
+use crate::client::watch::copying::{ANY_TIME, Mark, Start};
 use crate::{Change, ChangeOp, Selection, TreeItem};
 
-/// The longest time between two reloads. Nodes before 0.5 do not report every change of permissions, and none reports that a key
-/// has got another owner.
+/// The longest time between two reloads. No node reports that a key has got another owner.
 pub(super) const RELOAD_INTERVAL: Duration = Duration::from_mins(10);
 /// Several changes of metadata usually come together.
 pub(super) const RELOAD_SOON: Duration = Duration::from_secs(1);
@@ -51,9 +50,8 @@ pub(super) struct Replica {
     pub(super) is_emptied: bool,
     /// The names of which the node had an older state at the last load.
     newer: BTreeSet<String>,
-    /// `None` if the node of this connection does not mark the ends of its commits. Otherwise, whether the stream has
-    /// reached such an end, and no change has followed.
-    is_settled: Option<bool>,
+    /// Whether the stream has reached the end of a commit, and no change has followed.
+    is_settled: bool,
     /// The greatest order of any metadata so far.
     newest_metadata: Option<String>,
     /// Whether metadata or rights have changed since the load began.
@@ -69,7 +67,7 @@ pub(super) struct Replica {
 
 #[derive(Debug)]
 pub(super) enum Input {
-    Opened(Opening),
+    Opened(Start),
     Change(Change),
     Reset {
         has_only_purged: bool,
@@ -203,7 +201,7 @@ impl Replica {
     pub(super) fn apply(&mut self, input: Input, moment: Moment<'_>) -> Effects {
         let mut effects = Effects::default();
         match input {
-            Input::Opened(opening) => self.open(opening),
+            Input::Opened(start) => self.open(start),
             Input::Change(change) if change.op == ChangeOp::Metadata => {
                 self.note_metadata(change.order);
             }
@@ -231,10 +229,6 @@ impl Replica {
         effects
     }
 
-    fn note_settled(&mut self, is_settled: bool) {
-        self.is_settled = self.is_settled.and(Some(is_settled));
-    }
-
     /// A load lists all metadata again, which must not lead to the next one. New metadata may concern keys that it has passed.
     fn note_metadata(&mut self, order: Option<String>) {
         let is_listing = matches!(
@@ -251,7 +245,7 @@ impl Replica {
     fn change(&mut self, mut change: Change) {
         let (order, value) = (change.order.take(), change.value.take());
         let Some(name) = self.name(&change.key).map(str::to_owned) else { return };
-        self.note_settled(false);
+        self.is_settled = false;
         let shown =
             self.items.get(&name).filter(|_| !matches!(self.load, Some(Load::Replacing { .. })));
         // Items from a cache file or a plain read have no order, but a timestamp.
@@ -297,17 +291,15 @@ impl Replica {
                 is_whole
             }
             Mark::Settled { is_whole } => is_whole,
-            Mark::EndOfRead { .. } if self.is_settled.is_none() => true,
-            Mark::EndOfRead { is_within_event: false } if self.is_settled == Some(true) => true,
+            Mark::EndOfRead { is_within_event: false } if self.is_settled => true,
             Mark::EndOfRead { .. } | Mark::NewRights | Mark::Unchanged => return,
         };
-        self.note_settled(is_whole);
+        self.is_settled = is_whole;
         if !self.conclude_load(moment, effects) {
             return;
         }
         self.publish(moment.node_now, effects);
-        // Only a node that marks the ends of its commits sends cursors that fit the items.
-        self.cursor = self.is_settled.and(moment.cursor).map(str::to_owned);
+        self.cursor = moment.cursor.map(str::to_owned);
         if !is_whole {
             effects.freshness = Some(Freshness::Lagging);
         } else if self.load.is_none() {

@@ -11,6 +11,7 @@ use super::cache::Saved;
 use super::error::{BindError, InvalidConfig};
 use super::instance::Acceptance;
 use super::replica::{Effects, Freshness, Input, Items, Moment, Replica};
+use crate::client::watch::copying::NO_SETTLING;
 use crate::{Client, RefusalReason, TreeItem};
 
 const CUT_OFF: &str = "the node reaches no other member";
@@ -189,7 +190,9 @@ impl State {
 
     /// Publishes a fault. The attempts of one outage fail in many ways, of which only the first is logged.
     pub(super) fn fail(&mut self, fault: BindError) {
-        self.report(matches!(fault, BindError::Unavailable(_)), fault);
+        let is_outage =
+            matches!(&fault, BindError::Unavailable(text) if !text.contains(NO_SETTLING));
+        self.report(is_outage, fault);
     }
 
     /// Publishes why a stream that works does not make the replica current.

@@ -7,7 +7,7 @@ use super::follower::{Follower, Holder, Loader, Step};
 use super::instance::{Acceptance, Respondent};
 use super::replica::{Effects, Freshness, Input, Moment, RELOAD_SOON, Replica};
 use crate::client::servers::SECOND;
-use crate::client::watch::{copying::SETTLE, is_invalid_request};
+use crate::client::watch::copying::SETTLE;
 use crate::{Follow, FollowEvent, Instance, Selection, Stored};
 
 /// The values of a [`Selection`], kept current by the rules of [`Client::bind`](crate::Client::bind).
@@ -47,11 +47,6 @@ impl Holder for Replica {
 
     fn inspect<T>(&self, read: impl FnOnce(&Self) -> T) -> T {
         read(self)
-    }
-
-    /// The clock of this machine may be wrong, so expiry is left to the node.
-    fn time_without_node() -> u64 {
-        0
     }
 }
 
@@ -105,12 +100,6 @@ impl Subscriber {
         let Step { event, effects } = self.follower.step(stream).await;
         let changed = effects.changed.into_keys().collect();
         match event {
-            Some(FollowEvent::Failed(error))
-                if is_invalid_request(&error) && self.follower.loader == Loader::Stream =>
-            {
-                self.follower.load_by_requests(stream);
-                SubscriberEvent::Changed(changed)
-            }
             Some(event) => {
                 // The next connection may have other credentials, or a node that lacks some keys.
                 if matches!(event, FollowEvent::Failed(_) | FollowEvent::Leaving) {

@@ -25,10 +25,6 @@ impl Holder for Shared {
     fn inspect<T>(&self, read: impl FnOnce(&Replica) -> T) -> T {
         read(&self.read().replica)
     }
-
-    fn time_without_node() -> u64 {
-        super::now()
-    }
 }
 
 impl Updates {
@@ -38,7 +34,7 @@ impl Updates {
         follower.respondent = Some(Respondent::default());
         follower.load(&mut stream);
         let mut updates = Self { stream, follower, started: Some(started) };
-        // `live` was released with an empty copy for a forbidden prefix.
+        // A live copy of a forbidden prefix starts empty.
         if kind == Kind::Bound {
             updates.become_strict();
         }

@@ -1,12 +1,9 @@
 //! Changes with values and of several prefixes.
 
 use serde_json::json;
-use wiremock::{
-    Mock, ResponseTemplate,
-    matchers::{header, path, query_param, query_param_is_missing},
-};
+use wiremock::{Mock, ResponseTemplate, matchers::query_param};
 
-use super::{UUID, change, event, events, problem_of_kind, server};
+use super::{UUID, change, events, server};
 use crate::{ChangesQuery, Value, Watch, WatchUpdate};
 
 /// The JSON of a put with these further fields.
@@ -46,25 +43,6 @@ async fn a_watch_gets_the_content_with_values_of_any_size_and_kind() {
     }
     assert!(matches!(watch.next_update().await, Some(Ok(WatchUpdate::CaughtUp))));
     assert_eq!(watch.cursor(), Some("end"));
-}
-
-#[tokio::test]
-async fn a_node_of_an_earlier_release_is_watched_without_values_at_the_shared_prefix() {
-    let (server, client) = server().await;
-    Mock::given(query_param("values", "true"))
-        .respond_with(problem_of_kind("query", 400, None))
-        .mount(&server)
-        .await;
-    let text = ["app/other", "app/b/key"].map(|key| event(&change(key, key))).concat();
-    Mock::given(path("/kv/app/_changes"))
-        .and(query_param_is_missing("prefix"))
-        .and(header("last-event-id", "c0"))
-        .respond_with(events(text))
-        .mount(&server)
-        .await;
-    let query = ChangesQuery::new(["app/a", "app/b"]).with_values(true).after(Some("c0"));
-    let mut watch = client.watch_with(query).await.expect("open");
-    assert_eq!(next_value(&mut watch).await, ("app/b/key".to_owned(), None));
 }
 
 #[tokio::test]

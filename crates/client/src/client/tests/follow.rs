@@ -154,7 +154,8 @@ async fn a_node_that_lacks_the_session_is_followed_only_if_it_knows_the_cursor()
 
 #[tokio::test]
 async fn a_node_that_is_cut_off_is_left_for_one_that_the_source_lists_later() {
-    let empty = ResponseTemplate::new(200).set_body_json(json!({ "items": [], "cursor": "c" }));
+    let page = json!({ "items": [], "cursor": "c", "whole": true });
+    let empty = ResponseTemplate::new(200).set_body_json(page);
     let (_first, cut_off) = node("cut off", empty.clone().append_header("kvs-cut-off", "9")).await;
     let (_second, better) = node("better", empty).await;
     let source = Arc::new(Listed(Mutex::new(vec![cut_off.clone()])));

@@ -8,13 +8,14 @@ use serde_json::json;
 use tokio::runtime::Runtime;
 use tokio::time::{sleep, timeout};
 use wiremock::{
-    Mock, MockServer, ResponseTemplate,
-    matchers::{any, header, header_exists, path, query_param},
+    Mock, MockServer, Request, ResponseTemplate,
+    matchers::{any, header, path, query_param},
 };
 
 use super::{UUID, events, problem_of_kind, server};
 use crate::{
-    BindError, Client, Endpoint, Follow, SESSION_INVALID, Selection, Subscriber, VersionDigest,
+    BindError, Client, Endpoint, Follow, FollowEvent, Selection, Subscriber, SubscriberEvent,
+    VersionDigest,
 };
 
 const DEADLINE: Duration = Duration::from_secs(30);
@@ -39,8 +40,6 @@ async fn node(content: &str) -> (MockServer, Client) {
     let (server, client) = server().await;
     let load = stream(&format!("{content}{}", caught_up("loaded")));
     Mock::given(query_param("after", "start")).respond_with(load).mount(&server).await;
-    let session = ResponseTemplate::new(200).append_header("kvs-session", "read");
-    Mock::given(path("/kv/shop/a")).respond_with(session).mount(&server).await;
     Mock::given(any()).respond_with(stream("")).with_priority(9).mount(&server).await;
     (server, client)
 }
@@ -72,7 +71,7 @@ async fn an_empty_copy_is_strict_once_it_has_loaded_and_reloads_from_its_cursor(
     let reload = format!("10, reload=loaded, digest={},", VersionDigest::of([]));
     assert_eq!(
         preferences(&server).await[..4],
-        ["settle=10, store=any, instance, wait=1", strict, &strict.replace("10,", &reload), strict]
+        ["settle=10, instance, wait=1", strict, &strict.replace("10,", &reload), strict]
     );
 }
 
@@ -92,36 +91,15 @@ async fn a_digest_is_not_repeated_after_a_connection_has_begun_to_replace_the_co
 }
 
 #[tokio::test]
-async fn a_reload_at_an_old_node_takes_a_value_back_only_if_its_cursor_is_unknown() {
-    for (poll, expected) in [(ResponseTemplate::new(200), 2), (ResponseTemplate::new(409), 1)] {
-        let (server, client) = server().await;
-        let load = |number, id| events(put("shop/a", number) + &caught_up(id));
-        let start = || Mock::given(query_param("after", "start"));
-        start().respond_with(load(2, "first")).up_to_n_times(1).mount(&server).await;
-        start().respond_with(load(1, "second")).mount(&server).await;
-        let after = |id| Mock::given(wiremock::matchers::header("last-event-id", id));
-        let metadata = put("shop/a", 3).replace("put", "metadata");
-        after("first").respond_with(events(metadata)).up_to_n_times(1).mount(&server).await;
-        Mock::given(path("/kv/_changes")).respond_with(poll).mount(&server).await;
-        Mock::given(any()).respond_with(events(String::new())).mount(&server).await;
-        let live = client.live("shop").await.expect("loaded");
-        let resumed = async || {
-            let requests = server.received_requests().await.expect("recorded");
-            let mut reloaded = requests.iter().skip_while(|it| it.url.path() != "/kv/_changes");
-            reloaded.find_map(|it| it.headers.get("last-event-id").cloned())
-        };
-        eventually(async || resumed().await.is_some()).await;
-        assert_eq!(live.json("a").ok(), Some(Some(expected)));
-        assert_eq!(resumed().await.expect("a cursor"), if expected == 2 { "c" } else { "second" });
-    }
-}
-
-#[tokio::test]
 async fn a_copy_of_a_client_without_a_session_does_not_change_to_another_store() {
     let (_own, client) = node(&put("shop/a", 1)).await;
     let (other, other_client) = server().await;
-    let refusal = problem_of_kind(SESSION_INVALID, 400, None);
-    Mock::given(header_exists("kvs-session")).respond_with(refusal).mount(&other).await;
+    let keeps_store = |request: &Request| {
+        let prefer = request.headers.get("prefer").and_then(|text| text.to_str().ok());
+        prefer.is_some_and(|text| text.contains("store=same"))
+    };
+    let refusal = problem_of_kind("urn:kvs:problem:cursor-unknown", 409, None);
+    Mock::given(keeps_store).respond_with(refusal).mount(&other).await;
     let reset = "event: reset\ndata: {\"reason\":\"unknown\",\"cursor\":\"c\"}\n\n";
     let replacement = stream(&format!("{reset}{}", caught_up("other")));
     Mock::given(any()).respond_with(replacement).mount(&other).await;
@@ -189,28 +167,45 @@ async fn a_copy_ignores_the_own_value_in_the_cache_file_of_a_binding() {
 }
 
 #[tokio::test]
-async fn a_subscriber_reads_its_keys_if_the_stream_cannot_list_them_or_lists_too_many_others() {
+async fn a_subscriber_reads_its_keys_if_the_stream_lists_too_many_others() {
     let others: String = (0..=10_000).map(|number| put(&format!("other/{number}"), 1)).collect();
-    let unknown = || problem_of_kind("query-malformed", 400, None);
-    for listing in [unknown(), stream(&others)] {
-        let (server, client) = server().await;
-        Mock::given(query_param("limit", "1000")).respond_with(unknown()).mount(&server).await;
-        Mock::given(query_param("after", "start")).respond_with(listing).mount(&server).await;
-        let item =
-            json!({ "key": "shop/a", "uuid": UUID, "timestamp": 1, "expires": null, "data": 1 });
-        let tree = ResponseTemplate::new(200)
-            .set_body_json(json!({ "items": [item], "next": null, "total": 1 }));
-        Mock::given(path("/kv/shop/_tree")).respond_with(tree).mount(&server).await;
-        Mock::given(any()).respond_with(events(put("shop/b", 2))).mount(&server).await;
-        let (mut follow, mut subscriber, mut keys) =
-            (Follow::of(&client), Subscriber::default(), Selection::default());
-        keys.add_below("shop");
-        subscriber.select(keys.clone());
-        let following = async {
-            while !subscriber.values(&keys).keys().eq(["shop/a", "shop/b"]) {
-                subscriber.next(&mut follow).await;
-            }
-        };
-        timeout(DEADLINE, following).await.expect("the read and the change arrive");
-    }
+    let (server, client) = server().await;
+    let unknown = problem_of_kind("urn:kvs:problem:cursor-unknown", 409, None);
+    Mock::given(query_param("limit", "1000")).respond_with(unknown).mount(&server).await;
+    Mock::given(query_param("after", "start")).respond_with(stream(&others)).mount(&server).await;
+    let item = json!({ "key": "shop/a", "uuid": UUID, "timestamp": 1, "expires": null, "data": 1 });
+    let tree = ResponseTemplate::new(200)
+        .set_body_json(json!({ "items": [item], "next": null, "total": 1 }));
+    Mock::given(path("/kv/shop/_tree")).respond_with(tree).mount(&server).await;
+    let change = stream(&(put("shop/b", 2) + "event: settled\ndata: {\"whole\":true}\n\n"));
+    Mock::given(any()).respond_with(change).mount(&server).await;
+    let (mut follow, mut subscriber, mut keys) =
+        (Follow::of(&client), Subscriber::default(), Selection::default());
+    keys.add_below("shop");
+    subscriber.select(keys.clone());
+    let following = async {
+        while !subscriber.values(&keys).keys().eq(["shop/a", "shop/b"]) {
+            subscriber.next(&mut follow).await;
+        }
+    };
+    timeout(DEADLINE, following).await.expect("the read and the change arrive");
+}
+
+#[tokio::test]
+async fn a_subscriber_without_changes_refuses_a_page_that_lacks_the_proof() {
+    let (server, client) = server().await;
+    let page = ResponseTemplate::new(200).set_body_json(json!({ "items": [], "cursor": "c" }));
+    Mock::given(any()).respond_with(page).mount(&server).await;
+    let (mut follow, mut subscriber, mut keys) =
+        (Follow::of(&client), Subscriber::without_changes(), Selection::default());
+    keys.add_below("shop");
+    subscriber.select(keys.clone());
+    let error = loop {
+        let event = subscriber.next(&mut follow).await;
+        assert!(!subscriber.has_loaded(&keys));
+        if let SubscriberEvent::Stream(FollowEvent::Failed(error)) = event {
+            break error;
+        }
+    };
+    assert!(error.to_string().contains("let the proxy pass the headers Prefer"), "{error}");
 }

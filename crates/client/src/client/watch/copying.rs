@@ -1,5 +1,4 @@
-//! What the stream of a live copy has beyond a plain watch. Nodes of 0.2 refuse unknown parameters, so all of it is requested
-//! with the header `Prefer` (RFC 7240).
+//! What the stream of a live copy has beyond a plain watch. All of it is requested with the header `Prefer` (RFC 7240).
 
 use reqwest::header::HeaderMap;
 use serde::Deserialize;
@@ -8,6 +7,9 @@ use crate::sse::Event;
 
 /// The seconds for which a copy waits for the proof that it has whole batches.
 pub(in crate::client) const SETTLE: u32 = 10;
+/// Without the node's proof, a copy could show half of a batch.
+pub(in crate::client) const NO_SETTLING: &str = "the response does not confirm the preference settle, so the node is too old or a \
+    proxy removes headers; upgrade the nodes to 0.5 or later, or let the proxy pass the headers Prefer and Preference-Applied";
 
 /// The first and the last time of some writes, in Unix milliseconds.
 pub(in crate::client) type Span = [u64; 2];
@@ -17,14 +19,12 @@ pub(in crate::client) const ANY_TIME: Span = [0, u64::MAX];
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent preferences")]
 pub(in crate::client) struct Preferences {
-    /// Whether the stream is a plain watch with marks, which skips repeated changes.
-    pub(in crate::client) only_settles: bool,
     /// Fewer seconds than [`SETTLE`].
     pub(in crate::client) settle: Option<u32>,
     /// Whether a prefix that the caller's scopes do not reach is an error.
     pub(in crate::client) is_strict: bool,
-    /// Whether a node refuses a cursor of another store. `None` if that does not concern the reader.
-    pub(in crate::client) keeps_store: Option<bool>,
+    /// Whether a node refuses a cursor of another store.
+    pub(in crate::client) keeps_store: bool,
     /// Whether the reader answers roll calls.
     pub(in crate::client) is_instance: bool,
     /// Whether the reload is for content from a cache file.
@@ -33,19 +33,9 @@ pub(in crate::client) struct Preferences {
     pub(in crate::client) reload: Option<String>,
     /// The digest of the content before a reload, with which the node can skip the listing.
     pub(in crate::client) digest: Option<String>,
-    /// The cursor before a reload at a node of 0.2, which ignores `reload`. The stream continues from it afterwards, so that
-    /// a lost write still causes a reset.
-    pub(in crate::client) rewind: Option<String>,
 }
 
 /// How a connection has begun.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(in crate::client) struct Opening {
-    /// Whether the node sends [`Mark::Settled`].
-    pub(in crate::client) settles: bool,
-    pub(in crate::client) start: Start,
-}
-
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::client) enum Start {
     /// The changes after the cursor follow.
@@ -77,8 +67,6 @@ pub(in crate::client) enum Mark {
 /// What the node of a connection has reported beside changes and marks.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::client) struct Standing {
-    /// Whether it can refuse a cursor of another store, which nodes before 0.4 cannot.
-    pub(in crate::client) recognizes_stores: bool,
     /// Whether it lacked writes of the reader at the last event `settled`.
     pub(in crate::client) is_behind: bool,
     /// Whether the only cause of the last reset was that deletes were purged.
@@ -98,10 +86,6 @@ struct Data {
 }
 
 impl Standing {
-    pub(super) fn of(headers: &HeaderMap) -> Self {
-        Self { recognizes_stores: is_applied(headers, "store"), ..Self::default() }
-    }
-
     pub(super) fn note(&mut self, event: &Event) -> Result<(), serde_json::Error> {
         let data = || serde_json::from_str::<Data>(&event.data);
         match event.name.as_str() {
@@ -119,30 +103,21 @@ impl Preferences {
         all.extend(self.reload.as_ref().map(|cursor| format!("reload={cursor}")));
         all.extend(self.digest.as_ref().map(|digest| format!("digest={digest}")));
         all.extend(self.is_strict.then(|| "handling=strict".to_owned()));
-        all.extend(
-            self.keeps_store.map(|keeps| if keeps { "store=same" } else { "store=any" }.to_owned()),
-        );
+        all.extend(self.keeps_store.then(|| "store=same".to_owned()));
         all.extend(self.is_instance.then(|| "instance".to_owned()));
         all.extend(session_wait.map(|seconds| format!("wait={seconds}")));
         all.join(", ")
     }
 
-    pub(super) fn open(&mut self, headers: &HeaderMap, lists_all: bool) -> Opening {
+    pub(super) fn open(&mut self, headers: &HeaderMap, lists_all: bool) -> Start {
         // This connection may begin to replace the content, and the next one must then list all keys.
         self.digest = None;
-        let settles = is_applied(headers, "settle");
-        if !lists_all {
-            return Opening { settles, start: Start::Resumed };
+        match (lists_all, is_applied(headers, "reload")) {
+            (false, _) => Start::Resumed,
+            (true, false) => Start::Fresh,
+            (true, true) if self.is_saved => Start::Saved,
+            (true, true) => Start::Reload,
         }
-        if self.is_saved {
-            return Opening {
-                settles,
-                start: if is_applied(headers, "reload") { Start::Saved } else { Start::Fresh },
-            };
-        }
-        self.rewind = self.rewind.take().or_else(|| self.reload.clone()).filter(|_| !settles);
-        let is_reload = self.rewind.is_some() || is_applied(headers, "reload");
-        Opening { settles, start: if is_reload { Start::Reload } else { Start::Fresh } }
     }
 }
 
@@ -168,7 +143,7 @@ impl Mark {
     }
 }
 
-fn is_applied(headers: &HeaderMap, name: &str) -> bool {
+pub(super) fn is_applied(headers: &HeaderMap, name: &str) -> bool {
     let lists = headers.get_all("preference-applied").iter().filter_map(|list| list.to_str().ok());
     let mut names = lists.flat_map(|list| list.split(',')).filter_map(|one| one.split('=').next());
     names.any(|applied| applied.trim().eq_ignore_ascii_case(name))

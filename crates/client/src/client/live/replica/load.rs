@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Effects, Freshness, Moment, RELOAD_INTERVAL, Replica, is_expired};
-use crate::client::watch::copying::{Opening, Span, Start};
+use crate::client::watch::copying::{Span, Start};
 use crate::{Change, TreeItem};
 
 /// For a node that lacks writes of the copy, and so cannot show whether their keys are hidden.
@@ -61,8 +61,8 @@ pub(super) enum Hold {
 }
 
 impl Replica {
-    pub(super) fn open(&mut self, Opening { settles, start }: Opening) {
-        self.is_settled = settles.then_some(false);
+    pub(super) fn open(&mut self, start: Start) {
+        self.is_settled = false;
         match start {
             Start::Resumed => self.streamed.values_mut().for_each(|is_earlier| *is_earlier = true),
             Start::Reload => self.start_reload(),
@@ -129,7 +129,7 @@ impl Replica {
     fn start_anew(&mut self, history: History) {
         (self.buffer, self.orders, self.streamed) = Default::default();
         (self.load, self.history) = (Some(Load::Replacing { is_complete: false }), history);
-        self.note_settled(false);
+        self.is_settled = false;
     }
 
     /// All keys have been listed.
@@ -152,15 +152,11 @@ impl Replica {
                 self.hide_all_but(&listed);
                 effects.note_load(RELOAD_WHILE_BEHIND);
             }
-            (Some(Load::Merging { mut listed, .. }), None) => {
-                // A node of 0.2 cannot tell that it lacks the writes that another node has delivered, and neither can a read.
-                let is_old = self.is_settled.is_none();
+            (Some(Load::Merging { listed, .. }), None) => {
+                // A read cannot tell that its node lacks the writes that another node has delivered.
                 self.streamed.retain(|name, is_earlier| {
-                    (is_old || listed.contains(name))
-                        && *is_earlier
-                        && self.items.contains_key(name)
+                    *is_earlier && listed.contains(name) && self.items.contains_key(name)
                 });
-                listed.extend(self.streamed.keys().cloned());
                 self.hide_all_but(&listed);
                 effects.note_load(RELOAD_INTERVAL);
             }

@@ -6,7 +6,6 @@ use uuid::Uuid;
 use super::load::{CATCH_UP, RELOAD_WHILE_BEHIND};
 use super::orders::REMEMBERED_DELETES;
 use super::*;
-use crate::client::watch::copying::Start;
 use crate::{Change, Value};
 
 const WHOLE: Mark = Mark::Settled { is_whole: true };
@@ -42,7 +41,7 @@ impl Stream {
     }
 
     fn open(&mut self, start: Start) {
-        drop(self.apply(Input::Opened(Opening { settles: true, start })));
+        drop(self.apply(Input::Opened(start)));
     }
 
     fn send(&mut self, op: ChangeOp, name: &str, version: u64) -> Effects {
@@ -97,17 +96,6 @@ fn changes_are_published_together_also_across_a_reconnection() {
     assert_eq!(stream.versions(), [("password", 1), ("user", 1)]);
     assert_eq!(stream.changed_at(WHOLE), ["password", "user"]);
     assert_eq!(stream.versions(), [("password", 2), ("user", 2)]);
-}
-
-#[test]
-fn a_node_without_marks_publishes_at_the_end_of_each_read_after_the_load() {
-    let mut stream = Stream::new();
-    drop(stream.apply(Input::Opened(Opening { settles: false, start: Start::Fresh })));
-    stream.put(&[("a", 1)]);
-    assert!(stream.changed_at(HEARTBEAT).is_empty());
-    assert_eq!(stream.changed_at(CAUGHT_UP), ["a"]);
-    stream.put(&[("b", 2)]);
-    assert_eq!(stream.changed_at(Mark::EndOfRead { is_within_event: true }), ["b"]);
 }
 
 #[test]
@@ -209,26 +197,6 @@ fn a_reload_at_a_node_that_is_behind_hides_all_but_the_writes_that_it_may_lack()
     stream.open(Start::Reload);
     stream.put(&[("before", 3)]);
     assert_eq!(stream.changed_at(LACKS_4_TO_5), ["before"]);
-}
-
-#[test]
-fn a_reload_at_an_old_node_keeps_what_another_node_has_delivered() {
-    let mut stream = Stream::loaded(&[("changed", 1), ("secret", 1)]);
-    let open = |start| Input::Opened(Opening { settles: false, start });
-    stream.put(&[("added", 5), ("changed", 5)]);
-    drop(stream.apply(open(Start::Resumed)));
-    stream.put(&[("new secret", 6)]);
-    drop(stream.mark(HEARTBEAT));
-    for (listed, hidden) in [
-        (&[("changed", 1)][..], &["new secret", "secret"][..]),
-        (&[("changed", 1), ("added", 5)], &[]),
-        (&[("changed", 1)], &["added"]),
-    ] {
-        drop(stream.apply(open(Start::Reload)));
-        stream.put(listed);
-        assert_eq!(stream.changed_at(CAUGHT_UP), hidden);
-    }
-    assert_eq!(stream.versions(), [("changed", 5)]);
 }
 
 #[test]

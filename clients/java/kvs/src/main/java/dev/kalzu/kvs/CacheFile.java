@@ -26,9 +26,9 @@ import java.util.stream.Collectors;
 /** Saves the content of a subscriber in the format that all libraries share. Without a path, it does nothing. */
 final class CacheFile {
     // Saving at most so often keeps a busy prefix from occupying the disk.
-    private static final Duration SAVE_INTERVAL = Duration.ofSeconds(1);
+    private static final Duration SAVE_INTERVAL = Time.paced(Duration.ofSeconds(1));
     // How often a subscriber checks whether another process has replaced its file.
-    private static final Duration CHECK_INTERVAL = Duration.ofSeconds(2);
+    private static final Duration CHECK_INTERVAL = Time.paced(Duration.ofSeconds(2));
     // Another cursor could make a node or a proxy refuse the request.
     private static final Pattern CURSOR = Pattern.compile("[A-Za-z0-9_-]{1,4096}");
 

@@ -57,8 +57,6 @@ final class Decoder {
     String reloadFrom = "";
     Orders orders = new Orders();
     Load load = new Load();
-    /** Whether the node marks the ends of its commits, which one of version 0.2 does not. */
-    boolean settles;
     /** Whether the node could not prove at the last {@code caught-up} that its batches are whole. */
     boolean isUnproven;
     /** The node's last contact with another member, or null while it has contact. */
@@ -99,7 +97,6 @@ final class Decoder {
     boolean begin(Set<String> applied, Duration cutOffFor) {
         cutOffAt = cutOffFor == null ? null : clock.instant().minus(cutOffFor);
         staleAt = null;
-        settles = applied.contains("settle");
         isSettled = false;
         if (!isAtStart()) {
             return false;
@@ -164,7 +161,7 @@ final class Decoder {
         if (lacks.size() == 2 && lacks.get(0) instanceof Number first && lacks.get(1) instanceof Number last) {
             load.lacks = new Span(first.longValue(), last.longValue());
         } else {
-            // A node of 0.3 does not report which writes it lacks.
+            // Not every cursor shows a node which writes it lacks.
             load.lacks = data.flag("behind", false) ? new Span(0, Long.MAX_VALUE) : null;
         }
         return new Change(Op.CAUGHT_UP);

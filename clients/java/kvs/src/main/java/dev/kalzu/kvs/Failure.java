@@ -16,6 +16,10 @@ final class Failure extends Exception {
     static final Failure CUT_OFF = new Failure(Kind.CUT_OFF, "the node reaches no other member");
     static final Failure STALE = new Failure(Kind.STALE, "the node is an edge that is not in sync with its hub");
     static final Failure CATCHING_UP = new Failure(Kind.CATCHING_UP, "the node is catching up with the other members");
+    /** This counts as the response of another server, since the next address may lead to a suitable node. */
+    static final Failure NO_SETTLING = ofResponse(200, "", """
+            the stream lacks Preference-Applied: settle, so the node is too old or a proxy removes headers; \
+            upgrade the nodes to 0.5 or later, or let the proxy pass the headers Prefer and Preference-Applied""", Duration.ZERO);
 
     private static final long serialVersionUID = 1;
     private static final Set<String> PASSING_CODES = Set.of("session-invalid", "read-only", "disk-full", "too-slow", "body-broke-off");
@@ -65,7 +69,7 @@ final class Failure extends Exception {
         }
         long limit = 50L << Math.min(failures / servers, 6);
         // Clients that have lost the same node must not come back in step.
-        return retryAfter.plusMillis(ThreadLocalRandom.current().nextLong(limit / 2, limit));
+        return retryAfter.plus(Time.paced(Duration.ofMillis(ThreadLocalRandom.current().nextLong(limit / 2, limit))));
     }
 
     KvsException toException() {

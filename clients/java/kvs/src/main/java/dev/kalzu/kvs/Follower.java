@@ -14,7 +14,7 @@ final class Follower implements Subscription.Feed {
     // The time of three heartbeats. The timeout of a request would not end a stream that falls silent.
     private static final Duration MAX_SILENCE = Duration.ofSeconds(6);
     // How long a node that is cut off is used before another one is tried.
-    private static final Duration CUT_OFF_TURN = Duration.ofSeconds(5);
+    private static final Duration CUT_OFF_TURN = Time.paced(Duration.ofSeconds(5));
     private static final Duration PROBE_PATIENCE = Duration.ofSeconds(1);
 
     private final Transport transport;
@@ -123,6 +123,9 @@ final class Follower implements Subscription.Feed {
             if (!response.isEventStream()) {
                 throw response.toFailure(MAX_SILENCE);
             }
+            if (!response.appliedPreferences().contains("settle")) {
+                throw Failure.NO_SETTLING;
+            }
             isKept = response.cutOffFor().isEmpty() || !stream.isAtStart() || hasSearched || !moveToNodeInContact();
         } finally {
             if (!isKept) {
@@ -160,8 +163,7 @@ final class Follower implements Subscription.Feed {
                 return false;
             }
         }
-        // A node of version 0.2 does not mark the ends of its commits, but usually sends each in one piece.
-        return stream.settles || events.isEmpty() || advance(new Decoder.Change(Decoder.Op.SETTLED));
+        return true;
     }
 
     private boolean advance(Decoder.Change change) {

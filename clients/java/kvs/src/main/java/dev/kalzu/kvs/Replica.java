@@ -19,7 +19,8 @@ final class Replica {
     private static final Duration RELOAD_INTERVAL = Duration.ofMinutes(10);
     // A node that lacks writes of the copy cannot know whether their keys are hidden.
     private static final Duration RELOAD_INTERVAL_IF_BEHIND = Duration.ofMinutes(1);
-    private static final Duration RELOAD_DELAY = Duration.ofSeconds(1);
+    private static final Duration RELOAD_DELAY = Time.paced(Duration.ofSeconds(1));
+    private static final Duration EXPIRY_INTERVAL = Time.paced(Duration.ofSeconds(1));
     // A reload that is due within this time may still change what the copy has.
     private static final Duration RELOAD_HORIZON = Duration.ofSeconds(2);
     // How long a node that was cut off at the start may take to get what the cache file has.
@@ -138,8 +139,8 @@ final class Replica {
         if (op == Decoder.Op.CAUGHT_UP && listed == null) {
             sink.loaded();
         }
-        // A node that is cut off is heeded too, unless it is of 0.2 and would take writes back.
-        if (endsCommit && listed == null && (stream.settles || stream.cutOffAt == null) && clock.instant().isAfter(reloadAt)) {
+        // A node that is cut off is heeded too, since permissions can also change there.
+        if (endsCommit && listed == null && clock.instant().isAfter(reloadAt)) {
             reload();
             return false;
         }
@@ -217,7 +218,7 @@ final class Replica {
             finishListing();
         }
         isLoaded = true;
-        cursor = stream.settles && listed == null ? stream.cursor : "";
+        cursor = listed == null ? stream.cursor : "";
         failure = op == Decoder.Op.LAGGING || (op == Decoder.Op.CAUGHT_UP && stream.isUnproven) ? Failure.LAGGING : null;
         if (failure == null && stream.cutOffAt == null) {
             currentAt = clock.instant();
@@ -257,7 +258,7 @@ final class Replica {
     private void expire(Map<String, Entry> changes) {
         long now = stream.nodeTime();
         changes.replaceAll((name, entry) -> entry.hasExpired(now) ? Entry.NONE : entry);
-        if (!clock.instant().isBefore(tidiedAt.plusSeconds(1))) {
+        if (!clock.instant().isBefore(tidiedAt.plus(EXPIRY_INTERVAL))) {
             tidiedAt = clock.instant();
             entries.forEach((name, entry) -> {
                 if (entry.hasExpired(now)) {

@@ -12,8 +12,15 @@ final class Time {
     @SuppressWarnings("TimeInStaticInitializer") // Any moment serves as the origin.
     private static final Instant ORIGIN = Instant.now();
     private static final long ORIGIN_NANOS = System.nanoTime();
+    // This is set only in the conformance suite, whose README explains it.
+    private static final String SPEEDUP = System.getenv().getOrDefault("KVS_CONFORMANCE_SPEEDUP", "");
 
     private Time() {}
+
+    /** Returns the length of a pause. A limit for a response is no pause, since a busy machine needs all of it. */
+    static Duration paced(Duration pause) {
+        return SPEEDUP.isEmpty() ? pause : pause.dividedBy(Integer.parseInt(SPEEDUP));
+    }
 
     static Instant now() {
         return ORIGIN.plusNanos(System.nanoTime() - ORIGIN_NANOS);

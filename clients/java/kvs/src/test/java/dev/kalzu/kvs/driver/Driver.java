@@ -4,6 +4,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.fasterxml.jackson.databind.ObjectMapper;
 import dev.kalzu.kvs.Bound;
+import dev.kalzu.kvs.Builders;
 import dev.kalzu.kvs.Entry;
 import dev.kalzu.kvs.FakeStore;
 import dev.kalzu.kvs.Kvs;
@@ -16,14 +17,18 @@ import java.io.IOException;
 import java.io.InputStreamReader;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
 
 /** The driver of the conformance suite, whose README describes the commands. */
 public final class Driver {
-    private final Callbacks callbacks = new Callbacks();
+    private final List<Subscriber> subscribers = new ArrayList<>();
+    private Callbacks callbacks = new Callbacks();
+    private Kvs.Builder settings = Kvs.builder();
     private Source source;
     private FakeStore fake;
     private LiveCopy live;
@@ -38,6 +43,7 @@ public final class Driver {
             String cache,
             Map<String, Object> defaults,
             Map<String, Object> values,
+            Map<String, String> variables,
             boolean untyped,
             boolean outdated,
             boolean on) {}
@@ -82,7 +88,8 @@ public final class Driver {
 
     private void act(Command command) {
         switch (command.op()) {
-            case "connect" -> source = Kvs.builder().timeout(Duration.ofSeconds(command.timeout())).build();
+            case "reset" -> reset(command.variables());
+            case "connect" -> source = settings.timeout(Duration.ofSeconds(command.timeout())).build();
             case "load" -> source.live(command.key()).start().close();
             case "live" -> startCopy(command);
             case "bind" -> {
@@ -110,6 +117,14 @@ public final class Driver {
             }
             default -> throw new UnsupportedOperationException("unknown command " + command.op());
         }
+    }
+
+    private void reset(Map<String, String> variables) {
+        callbacks.hold(false);
+        subscribers.forEach(Subscriber::close);
+        subscribers.clear();
+        callbacks = new Callbacks();
+        settings = Builders.withEnvironment(variables);
     }
 
     private void startCopy(Command command) {
@@ -141,6 +156,7 @@ public final class Driver {
     private <T> void remember(Subscriber subscriber, Supplier<T> present, Consumer<T> refuse) {
         T first = present.get();
         last = subscriber;
+        subscribers.add(subscriber);
         refuseLast = isOutdated -> refuse.accept(isOutdated ? first : present.get());
     }
 
