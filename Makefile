@@ -255,3 +255,4 @@ release: ## build all files of a release into dist/release/, without a registry
 
 released: setup ## save the data and interfaces of this version, for tests of later ones
 	@program=$$(scripts/debug-program); KVS_BIN=$$program scripts/released
+	@scripts/clients record-caches
