@@ -84,6 +84,7 @@ class Cluster:
                 seeds = {
                     "seed_nodes": [f"peer://{HOST}:{node.peer_port}" for node in self.nodes],
                     "session_wait": "25s",
+                    "digest_leaves": 65536,
                     # The first node would wait five seconds for members that look for it.
                     "seed_timeout": "1m" if self.nodes else "1s",
                 }

@@ -24,6 +24,7 @@ pub(super) const RELOAD_SOON: Duration = Duration::from_secs(1);
 pub(super) type Items = BTreeMap<String, Arc<TreeItem>>;
 
 #[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub(super) struct Replica {
     /// What the names of the items omit.
     prefix: String,
