@@ -1,12 +1,11 @@
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use clap::CommandFactory as _;
+use kvs_testing::released::{self, Break};
 
 use super::*;
 
 mod reference;
-
-const RELEASED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released");
 
 #[test]
 fn the_command_line_is_consistent() {
@@ -47,22 +46,51 @@ fn has_option(command: &clap::Command, option: &str) -> bool {
     })
 }
 
+/// Lists what `root` lacks of these commands and their options. A command stands for its subcommands, and an option that all
+/// its commands have lost needs no list of them.
+fn lost(commands: &BTreeMap<String, Vec<String>>, root: &clap::Command) -> BTreeSet<Break> {
+    let is_kept = |option: &String| {
+        let had_it = commands.iter().filter(|(_, options)| options.contains(option));
+        had_it.filter_map(|(words, _)| find(root, words)).any(|command| has_option(command, option))
+    };
+    let gone =
+        |names: Vec<String>| Break { difference: format!("{} is gone", names.join(" ")), names };
+    let mut lost = BTreeSet::new();
+    for (words, options) in commands {
+        let name = format!("kvs {words}").trim_end().to_owned();
+        let Some(command) = find(root, words) else {
+            let parent = words.rsplit_once(' ').map_or("", |(parent, _)| parent);
+            lost.extend(find(root, parent).map(|_| gone(vec![name])));
+            continue;
+        };
+        for option in options.iter().filter(|option| !has_option(command, option)) {
+            let owner = is_kept(option).then(|| name.clone());
+            lost.insert(gone(owner.into_iter().chain([option.clone()]).collect()));
+        }
+    }
+    lost
+}
+
 #[test]
-fn every_command_and_option_of_every_release_still_exists() {
+fn the_changelog_names_every_command_and_option_that_is_gone() {
     let mut root = arguments::program();
     root.build();
-    let mut releases = 0;
-    for folder in std::fs::read_dir(RELEASED).unwrap() {
-        let file = folder.unwrap().path().join("cli.json");
-        let Ok(text) = std::fs::read_to_string(&file) else { continue };
-        let commands: BTreeMap<String, Vec<String>> = serde_json::from_str(&text).unwrap();
-        for (words, options) in commands {
-            let command = find(&root, &words).unwrap_or_else(|| panic!("no `kvs {words}`"));
-            for option in options {
-                assert!(has_option(command, &option), "no `kvs {words} {option}`");
-            }
-        }
-        releases += 1;
-    }
-    assert!(releases > 0, "{RELEASED} has none");
+    let recorded = std::fs::read(released::last().join("cli.json")).unwrap();
+    released::assert_announced(lost(&serde_json::from_slice(&recorded).unwrap(), &root));
+}
+
+#[test]
+fn a_lost_command_or_option_is_found_with_its_names() {
+    let commands = serde_json::json!({
+        "get": ["--raw", "--json", "--old"], "put": ["--json", "--old"], "rm": [], "site": [], "site list": ["--raw"],
+    });
+    let option = |name: &'static str| clap::Arg::new(name).long(name);
+    let root = clap::Command::new("kvs").subcommands([
+        clap::Command::new("get").args([option("bytes").alias("raw"), option("json")]),
+        clap::Command::new("put"),
+        clap::Command::new("delete").alias("rm"),
+    ]);
+    let lost = lost(&serde_json::from_value(commands).unwrap(), &root);
+    let names: Vec<_> = lost.iter().map(|found| found.names.join(", ")).collect();
+    assert_eq!(names, ["--old", "kvs put, --json", "kvs site"]);
 }

@@ -6,9 +6,7 @@ use assert_cmd::Command;
 use kvs_testing::age::{PRIVATE_KEY, RECIPIENT, WRONG_KEY};
 
 use super::growth::start;
-use crate::support::{
-    DEADLINE, Machine, OneNode, last_release, one_line, release_0_2, stderr, stdout,
-};
+use crate::support::{Machine, OneNode, last_release, one_line, stderr, stdout};
 
 /// Returns the name of a backup in `backups` that has the key `a`.
 fn backed_up(machine: Machine, recipients: &str) -> (OneNode, String) {
@@ -92,14 +90,4 @@ fn age_decrypts_a_backup_for_the_last_release() {
         node.run(["backup", "verify", &file, "--key-file", "one"]);
         shell(format!("age -d -i two -o {file} {file}.age; $OLD backup verify {file}")).success();
     }
-}
-
-#[test]
-#[ignore = "needs release 0.2 in KVS_RELEASED_0_2"]
-fn release_0_2_refuses_to_start_instead_of_making_plain_backups() {
-    let machine = Machine::new();
-    let config = machine.configure("node1", &format!("backup_recipients: [{RECIPIENT}]"));
-    let mut run = Command::new(release_0_2());
-    run.arg("run").arg(config).env_clear().env("HOME", machine.path("home")).timeout(DEADLINE);
-    one_line(&run.assert().failure(), ["backup_recipients"]);
 }

@@ -5,7 +5,6 @@ use std::io::{BufRead as _, BufReader, Lines, Write as _};
 use std::process::{Child, ChildStderr, Stdio};
 use std::sync::{Arc, Mutex};
 
-use assert_cmd::Command;
 use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
@@ -14,7 +13,7 @@ use reqwest::Url;
 use serde_json::{Value, json};
 
 use super::pipelines::issuer::{DESCRIPTION, KEYS, MockServer, Signer};
-use crate::support::{DEADLINE, Machine, last_release, one_line, stdout};
+use crate::support::{Machine, one_line};
 
 type Query = HashMap<String, String>;
 
@@ -193,23 +192,4 @@ async fn a_refused_code_leads_to_another_attempt() {
     login.paste("fresh");
     login.finish(0);
     assert_ne!(setup.saved_token(), before);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the last release in KVS_RELEASED"]
-async fn the_last_release_ignores_the_groups_of_a_login_and_returns_the_token_of_the_provider() {
-    let setup = Setup::new().await;
-    setup.sign_in();
-    setup.server.run(["stop", "node"]);
-    let mut start = Command::new(last_release());
-    start.args(["start", "node"]).env_clear().env("HOME", setup.server.path("home"));
-    start.current_dir(setup.server.path("")).timeout(DEADLINE).assert().success();
-    assert_eq!(setup.whoami()["scopes"], json!(["read:own"]));
-    one_line(&setup.laptop.kvs(["logout", "prod"]).assert().code(1), ["may be valid"]);
-
-    // The provider accepts the code only once.
-    assert!(setup.sign_in().contains("provider's token"));
-    assert_eq!(setup.whoami()["scopes"], json!(["read:own", "read:shop"]));
-    let logout = setup.laptop.kvs(["logout", "prod"]).assert().success();
-    assert!(stdout(&logout).contains("No token was revoked"));
 }

@@ -1,39 +1,23 @@
 //! Compatibility with earlier releases. `node/tests/released` has a folder for each.
 
 mod interface;
+mod scenes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use kvs_cli::Failure;
 use kvs_client::ClientError;
+use kvs_core::Format;
 use kvs_system::time::{Clock as _, SystemClock};
+use kvs_testing::released;
 use serde_json::Value;
 
 use self::interface::lost;
-use crate::support::{Home, Machine, http, one_line, stdout, text};
+use crate::support::{Home, Machine, http, stdout, text};
 
 const PROJECT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
-
-/// The folders of all releases.
-fn releases() -> Vec<PathBuf> {
-    releases_since(1)
-}
-
-/// The folders of release `0.MINOR` and of all later ones.
-fn releases_since(minor: u32) -> Vec<PathBuf> {
-    let version = |path: &Path| -> Vec<u32> {
-        let name = path.file_name().unwrap().to_str().unwrap();
-        name.split('.').take(2).map(|number| number.parse().unwrap()).collect()
-    };
-    let folder = Path::new(PROJECT).join("node/tests/released");
-    let entries = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
-    let is_wanted = |path: &PathBuf| path.is_dir() && version(path) >= vec![0, minor];
-    let releases: Vec<_> = entries.filter(is_wanted).collect();
-    assert!(!releases.is_empty());
-    releases
-}
 
 fn read(path: &Path) -> String {
     std::fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
@@ -57,6 +41,29 @@ fn living(exported: &str) -> Vec<&str> {
     exported.lines().filter(lives).collect()
 }
 
+/// Compares the export of a node with a stored one.
+fn expect_export(ask: impl Fn(&str) -> String, kept: &Path) {
+    let (exported, text) = (ask("export"), read(kept));
+    let (now, before) = (living(&exported), living(&text));
+    let different = now.iter().zip(&before).find(|(now, before)| now != before);
+    assert_eq!(different, None, "{}", kept.display());
+    assert_eq!(now.len(), before.len(), "{}", kept.display());
+}
+
+/// Compares the responses of a node with stored ones, which may lack new fields.
+fn expect_answers(ask: impl Fn(&str) -> String, kept: &Path) {
+    let kept: BTreeMap<String, Vec<Value>> = serde_json::from_str(&read(kept)).unwrap();
+    for (command, before) in kept {
+        let answer = ask(&format!("{command} --json"));
+        let now = answer.lines().map(|line| serde_json::from_str(line).unwrap());
+        let now: Vec<Value> = now.collect();
+        assert_eq!(now.len(), before.len(), "{command}: {answer}");
+        for (before, now) in before.iter().zip(&now) {
+            assert_eq!(lost("", before, now), BTreeSet::new(), "{command}");
+        }
+    }
+}
+
 /// A node on `data-NAME`. Commands use its admin socket.
 struct Owner {
     machine: Machine,
@@ -75,7 +82,8 @@ impl Owner {
     }
 
     fn start(&self) {
-        self.machine.start_with(self.name, "clustering_enabled: false\n");
+        self.machine.configure(self.name, "clustering_enabled: false\n");
+        self.machine.run(["start", self.name]);
     }
 
     fn ask(&self, command: &str) -> String {
@@ -84,92 +92,52 @@ impl Owner {
         stdout(&self.machine.kvs([]).args(arguments).assert().success())
     }
 
-    /// Compares the export with a stored one.
-    fn has_all_of(&self, kept: &Path) {
-        let (exported, text) = (self.ask("export"), read(kept));
-        let (now, before) = (living(&exported), living(&text));
-        let different = now.iter().zip(&before).find(|(now, before)| now != before);
-        assert_eq!(different, None, "{}", kept.display());
-        assert_eq!(now.len(), before.len(), "{}", kept.display());
+    fn has_all_of(&self, export: &Path) {
+        expect_export(|line| self.ask(line), export);
     }
 
-    /// Compares responses with stored ones, which may lack new fields.
-    fn answers_as_in(&self, kept: &Path) {
-        let kept: BTreeMap<String, Vec<Value>> = serde_json::from_str(&read(kept)).unwrap();
-        for (command, before) in kept {
-            let answer = self.ask(&format!("{command} --json"));
-            let now = answer.lines().map(|line| serde_json::from_str(line).unwrap());
-            let now: Vec<Value> = now.collect();
-            assert_eq!(now.len(), before.len(), "{command}: {answer}");
-            for (before, now) in before.iter().zip(&now) {
-                assert_eq!(lost(&command, before, now), BTreeSet::new());
-            }
-        }
+    fn has_newest_format(&self) {
+        let status: Value = serde_json::from_str(&self.ask("cluster status --json")).unwrap();
+        assert_eq!(status["format"], Format::NEWEST.number(), "{status}");
+    }
+
+    /// Uses what format 4 has brought: a rollback says how to undo it.
+    fn undoes_a_rollback(&self) {
+        let backup = self.ask("backup create");
+        let backup = backup.split(':').next().unwrap();
+        self.ask("put later/key 1");
+        let printed =
+            self.ask(&format!("rollback later --from-backup {backup} --yes")).replace('\'', "");
+        let undo = printed.lines().find_map(|line| line.strip_prefix("To undo: kvs ")).unwrap();
+        self.machine.kvs([]).args(undo.split(' ')).arg("--yes").assert().success();
+        assert_eq!(self.ask("get later/key"), "1\n");
     }
 }
 
 #[test]
-fn data_of_every_release_is_complete_after_a_clean_stop_and_after_a_kill() {
-    for release in releases() {
+fn data_of_every_release_is_complete_and_in_the_newest_format_after_a_clean_stop_and_after_a_kill()
+{
+    for release in released::all() {
+        let version = release.file_name().unwrap().to_str().unwrap();
         for (name, export) in [("clean", "export.ndjson"), ("killed", "export-killed.ndjson")] {
             let owner = Owner::of(&release, name);
-            let (machine, data) = (&owner.machine, format!("data-{name}"));
+            owner.has_newest_format();
             owner.has_all_of(&release.join(export));
-            owner.answers_as_in(&release.join("answers.json"));
+            expect_answers(|line| owner.ask(line), &release.join("answers.json"));
             owner.ask("put new/key 1");
             assert_eq!(owner.ask("get new/key"), "1\n");
-            machine.run(["stop", name]);
-            machine.run(["audit", "verify", &data]);
+            if version.starts_with("0.1.") && name == "clean" {
+                owner.undoes_a_rollback();
+                assert!(owner.ask("cluster upgrade").contains("already has the newest format"));
+            }
+            // The answers of later releases include these lists.
+            if version.starts_with("0.3.") {
+                assert!(owner.ask("edge list").contains("till"));
+                assert!(owner.ask("edge enrolment list").contains("shop"));
+            }
+            owner.machine.run(["stop", name]);
+            owner.machine.run(["audit", "verify", &format!("data-{name}")]);
         }
-    }
-}
-
-#[test]
-fn a_standalone_store_of_release_0_1_says_what_needs_an_upgrade_and_has_it_afterwards() {
-    for commit in ["4371725", "da9c300"] {
-        let release = Path::new(PROJECT).join(format!("node/tests/released/0.1.0-{commit}"));
-        let owner = Owner::of(&release, "clean");
-        let machine = &owner.machine;
-        super::growth::start(machine, "hub", "");
-        machine.file(
-            "edge",
-            &machine.run(["edge", "invite", "shop", "--pull", "x", "--local", "hub"]),
-        );
-        let joined = machine.kvs(["edge", "join", "edge", "clean"]).assert().code(1);
-        one_line(&joined, ["`kvs cluster upgrade`", "nothing was changed"]);
-
-        let backup = owner.ask("backup create");
-        let backup = backup.split(':').next().unwrap();
-        let roll_back = || {
-            owner.ask("put new/key 1");
-            owner.ask(&format!("rollback new --from-backup {backup} --yes"))
-        };
-        assert!(!roll_back().contains("To undo"));
-        assert!(owner.ask("cluster upgrade").contains("now writes format"));
-        machine.run(["restart", "clean"]);
-        owner.has_all_of(&release.join("export.ndjson"));
-        // With two nodes on this machine, the command has to name its own.
-        let printed = roll_back().replace('\'', "");
-        let undo = printed.lines().find_map(|line| line.strip_prefix("To undo: kvs ")).unwrap();
-        machine.kvs([]).args(undo.split(' ')).arg("--yes").assert().success();
-        assert_eq!(owner.ask("get new/key"), "1\n");
-    }
-}
-
-#[test]
-fn a_store_of_any_release_after_0_1_needs_no_upgrade() {
-    for release in releases_since(2) {
-        let owner = Owner::of(&release, "clean");
-        assert!(owner.ask("cluster upgrade").contains("already has the newest format"));
-    }
-}
-
-#[test]
-fn a_store_of_release_0_3_or_later_keeps_its_edge_and_its_enrolment() {
-    for release in releases_since(3) {
-        let owner = Owner::of(&release, "clean");
-        assert!(owner.ask("edge list").contains("till"));
-        assert!(owner.ask("edge enrolment list").contains("shop"));
     }
 }
 
@@ -186,23 +154,33 @@ async fn a_command_suspects_an_earlier_release_if_the_node_lacks_a_route() {
 }
 
 #[test]
-fn a_backup_of_every_release_is_verified_and_restored() {
-    for release in releases() {
+fn a_backup_of_every_release_is_verified_without_a_change_and_restored_in_the_newest_format() {
+    for release in released::all() {
         let owner = Owner { machine: Machine::new(), name: "restored" };
-        let files = std::fs::read_dir(release.join("backups")).unwrap();
-        let mut files = files.map(|file| file.unwrap().path());
-        let file = files.find(|file| text(file).ends_with(".tar.zst")).unwrap();
-        owner.machine.run(["backup", "verify", text(&file)]);
-        let restore = ["backup", "restore", text(&file), "--data-dir", "data-restored"];
-        owner.machine.run(restore);
+        let contents = || -> BTreeMap<_, _> {
+            let files = std::fs::read_dir(release.join("backups")).unwrap();
+            let files = files.map(|file| file.unwrap().path());
+            files.map(|file| (text(&file).to_owned(), std::fs::read(file).unwrap())).collect()
+        };
+        let before = contents();
+        let named = |end: &str| before.keys().find(|file| file.ends_with(end)).unwrap().as_str();
+        let (file, manifest) = (named(".tar.zst"), json(Path::new(named(".manifest.json"))));
+        let verified = owner.machine.run(["backup", "verify", file, "--json"]);
+        let verified: Value = serde_json::from_str(&verified).unwrap();
+        for field in ["store_format", "root", "records"] {
+            assert_eq!(verified[field], manifest["manifest"][field], "{field} of {file}");
+        }
+        owner.machine.run(["backup", "restore", file, "--data-dir", "data-restored"]);
+        assert!(contents() == before, "{file} has changed");
         owner.start();
+        owner.has_newest_format();
         owner.has_all_of(&release.join("export.ndjson"));
     }
 }
 
 #[test]
 fn the_configuration_file_of_every_release_is_valid() {
-    for release in releases() {
+    for release in released::all() {
         let machine = Machine::new();
         let file = machine.file("config.yaml", &read(&release.join("config-default.yaml")));
         let checked = machine.kvs(["config", "check", text(&file)]).assert().success();
@@ -212,37 +190,19 @@ fn the_configuration_file_of_every_release_is_valid() {
 }
 
 #[test]
-fn routes_settings_and_kinds_of_every_release_exist_except_for_listed_changes() {
-    let listed: BTreeMap<String, String> =
-        serde_saphyr::from_str(&read(&Path::new(PROJECT).join("node/tests/released/changes.yaml")))
-            .unwrap();
-    let mut found = BTreeSet::new();
-    for release in releases() {
-        let openapi = json(&Path::new(PROJECT).join("docs/openapi.json"));
-        let before = json(&release.join("openapi.json"));
-        for part in ["paths", "components"] {
-            let whole =
-                |of: &Value| serde_json::json!({ part: of[part], "components": of["components"] });
-            found.extend(lost("openapi", &whole(&before), &whole(&openapi)));
-        }
-        let schema = json(&release.join("config-schema.json"));
-        found.extend(lost("config", &schema, &kvs_config::schema()));
-        for kind in std::fs::read_dir(release.join("crds")).unwrap() {
-            let kind = kind.unwrap();
-            let now = Path::new(PROJECT).join("crds").join(kind.file_name());
-            let name = kind.file_name().to_string_lossy().into_owned();
-            found.extend(lost(&name, &yaml(&kind.path()), &yaml(&now)));
-        }
+fn the_changelog_names_every_route_setting_and_field_of_a_resource_that_is_gone_or_different() {
+    let (release, project) = (released::last(), Path::new(PROJECT));
+    let api = |file: &Path| {
+        let document = json(file);
+        serde_json::json!({ "paths": document["paths"], "components": document["components"] })
+    };
+    let mut found =
+        lost("", &api(&release.join("openapi.json")), &api(&project.join("docs/openapi.json")));
+    found.extend(lost("", &json(&release.join("config-schema.json")), &kvs_config::schema()));
+    for file in std::fs::read_dir(release.join("crds")).unwrap().map(Result::unwrap) {
+        let (before, now) = (yaml(&file.path()), project.join("crds").join(file.file_name()));
+        let now = if now.exists() { yaml(&now) } else { serde_json::json!({}) };
+        found.extend(lost(before["spec"]["names"]["kind"].as_str().unwrap(), &before, &now));
     }
-    let unlisted: Vec<_> = found.iter().filter(|lost| !listed.contains_key(*lost)).collect();
-    assert!(
-        unlisted.is_empty(),
-        "callers of an earlier release miss this; restore it, or list it in \
-         node/tests/released/changes.yaml with the reason: {unlisted:#?}"
-    );
-    let stale: Vec<_> = listed.keys().filter(|change| !found.contains(*change)).collect();
-    assert!(
-        stale.is_empty(),
-        "listed in node/tests/released/changes.yaml, and no change: {stale:#?}"
-    );
+    released::assert_announced(found);
 }

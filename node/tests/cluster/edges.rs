@@ -20,6 +20,7 @@ mod shared;
 mod sites;
 mod standby;
 mod tokens;
+mod too_old;
 mod updates;
 mod withdrawn;
 
@@ -51,9 +52,12 @@ pub(super) struct Hub {
 
 impl Hub {
     pub(super) async fn start(settings: &str) -> Self {
-        let site = Site::new();
+        Self::start_in(Site::new(), 0, settings).await
+    }
+
+    async fn start_in(site: Site, clock_offset: i64, settings: &str) -> Self {
         let clock = TestClock::new(site.home(1, AUTH).with_settings(settings));
-        clock.set(0);
+        clock.set(clock_offset);
         let home = clock.home.clone();
         let process = home.start_ready().await;
         process.wait_until_ready().await;

@@ -4,13 +4,13 @@ use std::fs::{self, File};
 use std::path::PathBuf;
 use std::process::{Child, Command, Output};
 
-use kvs_client::{ChangesQuery, Selection, Subscriber, SubscriberEvent, WatchUpdate};
+use kvs_client::WatchUpdate;
 use tempfile::TempDir;
 use tokio::time::timeout;
 
 use crate::support::{
     DEADLINE, Home, PartitionedSite, Process, Site, TestClock, all_connected, all_converged, kvs,
-    last_release, release_0_2, wait,
+    wait,
 };
 
 /// Prints all keys below `app` in one line.
@@ -134,8 +134,9 @@ async fn a_watch_moves_on_from_a_node_that_stops_or_leaves() {
     watch.prints("app/a  1").await;
 
     // The same command a second time must not remove the next node.
-    user.output(&["cluster", "leave", "--yes"]);
-    user.run(&["cluster", "leave", "--yes"]);
+    let name = second.status().await.unwrap().name;
+    user.output(&["cluster", "remove", &name, "--yes"]);
+    user.run(&["cluster", "remove", &name, "--yes"]);
     third.put("app/b", "2").await;
     watch.prints("app/b  2").await;
     assert_eq!(user.output(&["get", "app/b"]), "2");
@@ -285,36 +286,6 @@ async fn commands_get_the_values_of_several_prefixes() {
     follow_values(&node).await;
     let user = User::of(&[&node]);
     user.start(&["watch", "other", "--values", "--after", "start"]).prints("other/a  1").await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the program of release 0.2 in KVS_RELEASED_0_2"]
-async fn commands_read_the_values_from_a_node_of_release_0_2() {
-    let site = Site::new();
-    let home = site.home(1, "clustering_enabled: false\n").with_program(&release_0_2());
-    follow_values(&home.start_ready().await).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the program of the last release in KVS_RELEASED"]
-async fn a_subscriber_reloads_at_a_node_of_the_last_release_which_ignores_its_digest() {
-    let site = Site::new();
-    let node = site.home(1, "").with_program(&last_release()).start_ready().await;
-    let mut stream = node.client().follow(ChangesQuery::new(["app"])).await.unwrap();
-    let (mut subscriber, mut selection) = (Subscriber::default(), Selection::default());
-    selection.add_below("app");
-    subscriber.select(selection.clone());
-    for (new_key, count) in [(Some("app/a"), 1), (None, 1), (Some("app/b"), 2)] {
-        if let Some(key) = new_key {
-            node.put(key, "1").await;
-        }
-        subscriber.reload();
-        let load = async {
-            while !matches!(subscriber.next(&mut stream).await, SubscriberEvent::Loaded) {}
-        };
-        timeout(DEADLINE, load).await.unwrap();
-        assert_eq!(subscriber.values(&selection).len(), count);
-    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -173,7 +173,7 @@ async fn a_restore_names_the_lasting_tokens_that_it_brings_back_and_one_command_
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the program of the last release in KVS_RELEASED"]
-async fn a_node_of_the_last_release_accepts_a_lasting_token_until_it_is_revoked() {
+async fn lasting_tokens_and_their_revocations_pass_between_this_and_the_last_release() {
     let site = Site::new();
     let [home, earlier] = site.cluster(AUTH);
     let nodes = [home.start(), earlier.with_program(&last_release()).start()];
@@ -185,16 +185,12 @@ async fn a_node_of_the_last_release_accepts_a_lasting_token_until_it_is_revoked(
     until_revoked(&nodes[1], &one.token).await;
     until_accepted(&nodes[1], &other.token).await;
     let notice = notices(&home, "token revoke --user till");
-    assert!(notice.contains("until you upgrade them: node2"), "{notice}");
+    assert!(!notice.contains("upgrade"), "{notice}");
     until_revoked(&nodes[1], &other.token).await;
     until_accepted(&nodes[1], &lasting_token(&home).token).await;
 
-    for (line, advice) in [
-        ("token create --user till --ttl never", "release 0.5"),
-        ("token revoke --user till", "release"),
-    ] {
-        let output = earlier.attempt(line.split(' '));
-        let has_advice = String::from_utf8_lossy(&output.stderr).contains(advice);
-        assert!(!output.status.success() && has_advice, "{output:?}");
-    }
+    let created = lasting_token(&earlier);
+    until_accepted(&nodes[0], &created.token).await;
+    run(&earlier, "token revoke --user till");
+    until_revoked(&nodes[0], &created.token).await;
 }

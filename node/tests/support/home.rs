@@ -222,6 +222,11 @@ impl TestClock {
         replace_file(&self.file, &offset.to_string());
     }
 
+    /// The offset that was last set.
+    pub(crate) fn offset(&self) -> i64 {
+        fs::read_to_string(&self.file).unwrap().split(' ').next().unwrap().parse().unwrap()
+    }
+
     /// Moves the monotonic clock too, so that a running node takes this for time that has passed, and not for an error.
     pub(crate) fn pass(&self, offset: i64) {
         replace_file(&self.file, &format!("{offset} {offset}"));

@@ -2,7 +2,7 @@
 //!
 //! A [`Home`] describes a node and starts it as a [`Process`]. A [`Site`] has the homes of a cluster. A [`Machine`]
 //! runs commands as a user does, including `kvs start`, in a site of its own. [`TwoSites`] has the homes of a cluster
-//! with a link.
+//! with a link, and a [`Scene`] those that an earlier release has left.
 
 mod application;
 pub(crate) mod deployment;
@@ -15,6 +15,7 @@ mod pauses;
 mod process;
 mod program;
 mod requests;
+mod scene;
 mod site;
 mod sites;
 
@@ -30,7 +31,8 @@ pub(crate) use machine::{
 };
 pub(crate) use network::{Network, PartitionedSite};
 pub(crate) use process::Process;
-pub(crate) use program::{KVS, import, kvs, last_release, release_0_2, release_0_3, signal};
+pub(crate) use program::{KVS, import, kvs, last_release, signal};
 pub(crate) use requests::{all_connected, all_converged, all_ready, fetch, http, json, problem};
+pub(crate) use scene::Scene;
 pub(crate) use site::{PEER_PORT, PORT, Site};
 pub(crate) use sites::{LINK_PORT, TwoSites, all_linked, all_settled, gateway};

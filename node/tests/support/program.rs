@@ -11,24 +11,12 @@ use super::{Process, pauses};
 /// The path of the program under test.
 pub(crate) const KVS: &str = env!("CARGO_BIN_EXE_kvs");
 
-pub(crate) fn last_release() -> PathBuf {
-    released_program("KVS_RELEASED")
-}
-
-/// The last release whose deployments have neither intents nor schemas.
-pub(crate) fn release_0_3() -> PathBuf {
-    released_program("KVS_RELEASED_0_3")
-}
-
-/// The last release without deployments, assignments and receipts. Edges may run it long after their hub was upgraded.
-pub(crate) fn release_0_2() -> PathBuf {
-    released_program("KVS_RELEASED_0_2")
-}
-
+/// The program of the last release. A test that needs it has `last_release` in its path, and no other test does.
+///
 /// The path is absolute, since each node runs in a folder of its own.
-fn released_program(variable: &str) -> PathBuf {
-    let path = std::env::var_os(variable).and_then(|path| std::fs::canonicalize(path).ok());
-    path.unwrap_or_else(|| panic!("{variable} must name a program of `scripts/released-program`"))
+pub(crate) fn last_release() -> PathBuf {
+    let path = std::env::var_os("KVS_RELEASED").and_then(|path| std::fs::canonicalize(path).ok());
+    path.expect("KVS_RELEASED must name the program of `scripts/released-program`")
 }
 
 pub(crate) fn kvs() -> Command {

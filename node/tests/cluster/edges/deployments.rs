@@ -11,7 +11,7 @@ use super::losses::{back_up, restore};
 use super::{
     AUTH, Hub, SHOP, administrator, invite, start_edge, until_error, until_mirrored, until_value,
 };
-use crate::support::{Disk, DiskFault, Home, Site, all_ready, http, json, release_0_2, wait};
+use crate::support::{Disk, DiskFault, Home, Site, all_ready, http, json, wait};
 
 const PREFIX: &str = "catalog";
 
@@ -279,37 +279,6 @@ async fn every_node_of_the_hub_lists_an_edge_that_moves_between_them() {
         assert_eq!(edge.text("catalog/a").await.unwrap(), away.to_string());
         proxies[away].repair();
     }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the program of release 0.2 in KVS_RELEASED_0_2"]
-async fn an_edge_of_release_0_2_gets_a_deployment_and_is_listed_as_unable_to_confirm_it() {
-    let hub = Hub::start("").await;
-    let home = hub.site.home(2, &hub.invite(SHOP));
-    let edge = start_edge(&home.with_program(&release_0_2())).await;
-    let large = "1".repeat(200_000);
-    deploy(&hub.root, "d-1", ["a", "b", "c"].map(|key| put(key, &large)).into()).await;
-    until_value(&edge.client(), "catalog/c", Some(&large)).await;
-    let edges = until_confirmed(&hub.root, &[("shop", None)]).await;
-    assert!(has_reason(&edges[0], "too old"), "{edges:?}");
-    edge.stop().await;
-    let _edge = start_edge(&home).await;
-    until_confirmed(&hub.root, &[("shop", Some("d-1"))]).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the program of release 0.2 in KVS_RELEASED_0_2"]
-async fn an_edge_that_has_reported_to_a_hub_of_release_0_2_confirms_after_its_upgrade() {
-    let mut hub = Hub::start("").await;
-    hub.process.stop().await;
-    hub.process = hub.home.with_program(&release_0_2()).start_ready().await;
-    let invitation = invite(&hub.home.with_program(&release_0_2()), SHOP);
-    let _edge = start_edge(&hub.site.home(2, &invitation)).await;
-    hub.process.stop().await;
-    hub.process = hub.home.start_ready().await;
-    deploy(&hub.root, "d-1", Vec::new()).await;
-    let edges = until_confirmed(&hub.root, &[("shop", Some("d-1"))]).await;
-    assert_eq!(edges[0].reason, None);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,13 +1,11 @@
-//! Roll calls across nodes, sites and edges, also with those of the last release.
+//! Roll calls across nodes, sites and edges.
 
 use std::collections::BTreeMap;
 
-use kvs_client::{
-    ANY_EDGE, Client, Instance, InstanceState, RollCall, RollCallAnswer, RollCallRequest,
-};
+use kvs_client::{Client, Instance, InstanceState, RollCall, RollCallAnswer, RollCallRequest};
 
-use super::{AUTH, Hub, SHOP, administrator, invite, start_edge, until_value};
-use crate::support::{Application, Home, Site, TwoSites, all_connected, json, last_release, wait};
+use super::{AUTH, Hub, SHOP, administrator, invite, start_edge};
+use crate::support::{Application, TwoSites, wait};
 
 async fn roll_call(node: &Client, prefix: &str) -> RollCall {
     let id = node.start_roll_call(prefix, &RollCallRequest::default()).await.unwrap().id;
@@ -83,33 +81,4 @@ async fn an_edge_answers_for_its_applications_and_for_the_edge_below_it() {
         &[("edge:anonymous", "shop", Refusing), ("edge:socket", "shop", Refusing)],
     )
     .await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the program of the last release in KVS_RELEASED"]
-async fn nodes_and_edges_of_the_last_release_never_count_as_success_and_keep_working() {
-    let hub = Hub::start("").await;
-    let home = hub.site.home(2, &hub.invite(SHOP));
-    let edge = start_edge(&home.with_program(&last_release())).await;
-    let _till = Application::start(&edge.client(), "till-1", "catalog").await;
-    until_listed(&hub.root, "catalog", &[(ANY_EDGE, "shop", InstanceState::Unknown)]).await;
-    hub.put("catalog/cart", "1").await;
-    until_value(&edge.client(), "catalog/cart", Some("1")).await;
-    edge.stop().await;
-    let _edge = start_edge(&home).await;
-    until_listed(&hub.root, "catalog", &[("edge:anonymous", "shop", InstanceState::Running)]).await;
-
-    let site = Site::new();
-    let [new, old]: [Home; 2] = site.cluster("");
-    let nodes = [new.start(), old.with_program(&last_release()).start()];
-    all_connected(&[&nodes[0], &nodes[1]]).await;
-    let (client, request) = (nodes[0].client(), RollCallRequest::default());
-    let id = client.start_roll_call("shop", &request).await.unwrap().id;
-    client.put("shop/later", json("1")).await.unwrap();
-    nodes[1].wait_for_value("shop/later", "1").await;
-    let responses = async || {
-        let found = client.roll_call("shop", &id).await.unwrap();
-        (found.nodes.iter().filter(|node| node.uptime.is_some()).count() == 1).then_some(found)
-    };
-    assert!(!wait::until("the new node has responded", responses).await.complete);
 }

@@ -15,7 +15,7 @@ use kvs_load::proxy::{Line, Proxy};
 use reqwest::Method;
 
 use super::{AUTH, administrator, invite, start_edge, until_status};
-use crate::support::{Home, LINK_PORT, PORT, Process, Site, json, release_0_3, wait};
+use crate::support::{Home, LINK_PORT, PORT, Process, Site, json, wait};
 
 async fn until_addresses(edge: &Home, members: &[&Home]) {
     let has = |hub: &[String], home: &Home| hub.contains(&format!("http://{}", home.address()));
@@ -31,8 +31,8 @@ async fn start_member(home: &Home) -> Process {
     node
 }
 
-/// `release` makes the home of the edge that follows. If the edge `other` is offline, the removal waits for it in vain.
-async fn edge_follows_replaced_member(release: impl Fn(Home) -> Home, is_offline: bool) {
+/// If the edge `other` is offline, the removal waits for it in vain.
+async fn edge_follows_replaced_member(is_offline: bool) {
     let site = Site::new();
     site.cluster_file("cluster.kvs");
     let (old, new) = (site.member(1, 0, AUTH), site.member(2, 1, AUTH));
@@ -48,7 +48,7 @@ async fn edge_follows_replaced_member(release: impl Fn(Home) -> Home, is_offline
         let home = site.home(number, &format!("edge_file: ../{name}.edge\n"));
         let invitation = old.run(format!("edge invite {name} --pull catalog{options}").split(' '));
         std::fs::write(site.path(&format!("{name}.edge")), invitation).unwrap();
-        edges.push(if name == "follows" { release(home) } else { home });
+        edges.push(home);
     }
     let [follows, other, _chosen, balanced]: [Process; 4] =
         join_all(edges.iter().map(start_edge)).await.try_into().unwrap();
@@ -77,26 +77,20 @@ async fn edge_follows_replaced_member(release: impl Fn(Home) -> Home, is_offline
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_edge_follows_the_members_and_a_removal_names_those_that_do_not() {
-    edge_follows_replaced_member(|home| home, false).await;
+    edge_follows_replaced_member(false).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "waits for an edge that is offline"]
 async fn slow_test_a_removal_names_an_edge_that_has_missed_the_new_member() {
-    edge_follows_replaced_member(|home| home, true).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the program of release 0.3 in KVS_RELEASED_0_3"]
-async fn an_edge_of_release_0_3_follows_the_members() {
-    edge_follows_replaced_member(|home| home.with_program(&release_0_3()), false).await;
+    edge_follows_replaced_member(true).await;
 }
 
 async fn listed(hub: &Home) -> Edge {
     administrator(hub).list_route("api/edges").await.unwrap().remove(0)
 }
 
-/// The test is an edge of release 0.4 after an interruption: it omits a changed profile, and then waits for changes.
+/// The test is an edge that has changed to a node without its last report: it omits its profile, and then waits for changes.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_edge_whose_profile_the_hub_lacks_is_outdated_and_is_told_of_a_new_member() {
     let site = Site::new();

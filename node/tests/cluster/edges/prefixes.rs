@@ -4,9 +4,10 @@ use std::fs;
 
 use kvs_client::Client;
 use kvs_edge::status::CopyState;
+use kvs_testing::released;
 
 use super::{Hub, start_edge, until_error, until_mirrored, until_status, until_value};
-use crate::support::{Disk, DiskFault, Home, Process, problem, release_0_2, wait};
+use crate::support::{Disk, DiskFault, Home, Process, Scene, problem, wait};
 
 const NARROW: &str = "cache --pull config/web --pull flags";
 const WIDE: &str = "cache --pull config";
@@ -147,22 +148,18 @@ async fn an_edge_that_is_not_shared_widens_a_prefix_and_keeps_a_dropped_one() {
     assert_eq!(leaks(&edge, past).await.len(), 6);
 }
 
+/// In the scene, each edge has mirrored [`NARROW`], has a key of its own, and has stopped pulling when it got [`WIDE`].
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the program of release 0.2 in KVS_RELEASED_0_2"]
 async fn an_upgrade_from_release_0_2_heals_an_edge_that_took_its_copies_for_its_own_keys() {
-    for (sharing, own) in [(" --shared", "own"), (" --shared", "config/own"), ("", "own")] {
-        let hub = Hub::start("").await;
-        let home = hub.site.home(2, &hub.invite(&format!("{NARROW}{sharing}")));
-        let (edge, past) = mirrored(&hub, &home.with_program(&release_0_2())).await;
-        home.run(["put", own, "1"]);
-        hub.invite(&format!("{WIDE}{sharing}"));
-        until_error(&edge, "move or delete them").await;
-        edge.stop().await;
-        hub.put("config/web/a", "2").await;
-
+    let hub = Hub::of_scene(Scene::of(&released::folder("0.2.0-5841705"), "widened-edges")).await;
+    hub.put("config/web/a", "2").await;
+    for (number, is_shared, own) in [(2, true, "own"), (3, true, "config/own"), (4, false, "own")] {
+        let home = hub.recorded_edge(number);
+        let past = fs::read(home.folder().join("past.json")).unwrap();
+        let (time, version) = serde_json::from_slice(&past).unwrap();
         hub.proxy.cut();
         let edge = home.start_ready().await;
-        if !sharing.is_empty() {
+        if is_shared {
             until_value(&edge.client(), "flags/a", None).await;
         }
         until_error(&edge, "/api/mirror").await;
@@ -179,6 +176,6 @@ async fn an_upgrade_from_release_0_2_heals_an_edge_that_took_its_copies_for_its_
         until_mirrored(&edge.client()).await;
         edge.wait_for_value("config/web/a", "2").await;
         assert_eq!(edge.text("config/api/a").await.unwrap(), "1");
-        assert_eq!(leaks(&edge, past).await.is_empty(), !sharing.is_empty());
+        assert_eq!(leaks(&edge, Past(time, version)).await.is_empty(), is_shared);
     }
 }

@@ -1,47 +1,52 @@
-//! Hubs, edges and invitations of release 0.2, with those of this one.
+//! Hubs and edges on the data that earlier releases have left.
 
-use super::{Hub, SHOP, invite, start_edge, until_mirrored, until_value};
-use crate::support::release_0_2;
+use std::fs;
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the program of release 0.2 in KVS_RELEASED_0_2"]
-async fn an_edge_of_release_0_2_is_listed_with_what_it_mirrors_and_follows_after_its_upgrade() {
-    let hub = Hub::start("").await;
-    hub.put("promo/a", "1").await;
-    let home = hub.site.home(2, &hub.invite(SHOP));
-    let edge = start_edge(&home.with_program(&release_0_2())).await;
-    hub.until_listed(|edge| edge.state == "ok" && edge.mirrored.is_some()).await;
-    hub.run("edge invite shop --pull catalog --pull promo --push state");
-    hub.until_listed(|edge| edge.state == "updating" && edge.version.as_deref() == Some("0.2"))
-        .await;
-    edge.put("state/a", "1").await;
-    until_value(&hub.root, "state/a", Some("1")).await;
-    edge.stop().await;
-    let edge = start_edge(&home).await;
-    until_value(&edge.client(), "promo/a", Some("1")).await;
-    hub.until_listed(|edge| edge.state == "ok").await;
+use kvs_edge::invitation::Invitation;
+
+use super::{Hub, until_error, until_mirrored, until_value};
+use crate::support::{Home, Scene, TestClock};
+
+impl Hub {
+    /// Starts the first node of a scene as the hub.
+    pub(super) async fn of_scene(scene: Scene) -> Self {
+        Self::start_in(scene.site, scene.offset, "").await
+    }
+
+    /// The home of an edge of its scene. The invitation stays as recorded, except that a file leads to the hub's new address.
+    pub(super) fn recorded_edge(&self, number: u8) -> Home {
+        let clock = TestClock::new(self.site.home(number, "edge_file: invitation\n"));
+        clock.set(self.clock.offset());
+        let [file, url_file] = ["invitation", "hub"].map(|name| clock.home.folder().join(name));
+        fs::write(&url_file, format!("http://{}", self.proxy.address())).unwrap();
+        let recorded = Invitation::parse(&fs::read_to_string(&file).unwrap()).unwrap();
+        let invitation = Invitation { url_file: Some(url_file), ..recorded };
+        fs::write(file, serde_json::to_vec(&invitation).unwrap()).unwrap();
+        clock.home
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the program of release 0.2 in KVS_RELEASED_0_2"]
-async fn a_new_edge_works_with_a_hub_of_release_0_2_and_its_invitation_outlasts_revoked_keys() {
-    let mut hub = Hub::start("").await;
-    let old = hub.home.with_program(&release_0_2());
-    hub.process.stop().await;
-    hub.process = old.start_ready().await;
-    hub.put("catalog/a", "0").await;
-    let edge = start_edge(&hub.site.home(2, &invite(&old, SHOP))).await;
-    for (text, home) in [("1", hub.home.clone()), ("2", old)] {
-        hub.process.stop().await;
-        hub.process = home.start_ready().await;
-        if text == "1" {
-            hub.until_listed(|edge| !edge.hub.is_empty()).await;
-            hub.run("token rotate-key --revoke-old");
+async fn an_edge_of_any_release_is_upgraded_without_its_hub_and_then_pushes_its_pending_writes() {
+    for scene in Scene::of_each_release("edge") {
+        let hub = Hub::of_scene(scene).await;
+        hub.proxy.cut();
+        let edge = hub.recorded_edge(2).start_ready().await;
+        assert!(until_error(&edge, "/api/mirror").await.pending_writes >= 3);
+        assert_eq!(edge.text("catalog/deleted").await.as_deref(), Some("1"));
+        assert!(hub.root.get("state/deleted").await.is_ok());
+
+        hub.proxy.repair();
+        let values = [("kept", Some("1")), ("changed", Some("2")), ("new", Some("2"))];
+        for (name, text) in values.into_iter().chain([("deleted", None)]) {
+            for store in [&hub.root, &edge.client()] {
+                until_value(store, &format!("state/{name}"), text).await;
+                until_value(store, &format!("catalog/{name}"), text).await;
+            }
         }
-        hub.put("catalog/a", text).await;
-        edge.put("state/a", text).await;
-        edge.wait_for_value("catalog/a", text).await;
-        until_value(&hub.root, "state/a", Some(text)).await;
         until_mirrored(&edge.client()).await;
+        hub.until_listed(|edge| edge.state == "ok" && edge.pending_writes == 0).await;
+        assert_eq!(edge.text("own").await.as_deref(), Some("1"));
+        assert_eq!(hub.root.get("own").await.unwrap_err().status(), Some(404));
     }
 }

@@ -1,12 +1,14 @@
 //! The audit log of a store whose data does not grow.
 
+use std::fs::File;
 use std::path::Path;
 
 use kvs_client::BatchItem;
 use kvs_storage::audit_log::archive::AuditArchives;
+use kvs_testing::released;
 
 use crate::faults::small_disk;
-use crate::support::{Home, Process, json, release_0_2, wait};
+use crate::support::{Home, Process, json, wait};
 
 const DISK_MIB: u32 = 40;
 const LIMIT: u64 = 4 << 20;
@@ -46,11 +48,12 @@ fn a_new_store_warns_and_then_keeps_its_archives_within_a_tenth_of_the_disk() {
 }
 
 #[test]
-#[ignore = "needs a mount namespace, and release 0.2 in KVS_RELEASED_0_2"]
+#[ignore = "needs a mount namespace: root, or unprivileged user namespaces"]
 fn a_store_of_release_0_2_keeps_all_archives() {
     small_disk::with(DISK_MIB, async |folder| {
         let home = home(folder);
-        home.with_program(&release_0_2()).start_ready().await.stop().await;
+        let archive = File::open(released::folder("0.2.0-5841705").join("data-clean.tar"));
+        tar::Archive::new(archive.unwrap()).unpack(folder).unwrap();
         let node = home.start_ready().await;
         rewrite(&node, 46).await;
         wait::until("the archives exceed the limit", async || archived(&home) > LIMIT * 5 / 4)

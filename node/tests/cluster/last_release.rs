@@ -1,9 +1,10 @@
 //! Nodes of the last release and of this one in one cluster: a rolling upgrade, back, and again, under the load of
 //! clients with sessions and cursors.
 
-mod sites;
+mod fleet;
+mod partition;
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use kvs_core::Format;
 use kvs_testing::sessions::Sessions;
@@ -11,8 +12,8 @@ use kvs_testing::sessions::Sessions;
 use crate::cluster::balancer::{Balancer, NODES, running};
 use crate::support::deployment::{Deployment, Role};
 use crate::support::{
-    DEADLINE, Home, KVS, PORT, Process, Seed, Site, all_connected, all_converged, last_release,
-    release_0_2, release_0_3, seed, wait,
+    DEADLINE, Home, KVS, PORT, Process, Seed, Site, all_connected, all_converged, all_ready,
+    last_release, seed,
 };
 
 /// Acknowledged writes between two restarts.
@@ -40,23 +41,31 @@ impl Load {
         }
         self.wait_for_writes().await;
     }
+}
 
-    /// The format that each node writes.
-    async fn formats(&self) -> Vec<u8> {
-        let mut formats = Vec::new();
-        for node in running(&self.nodes) {
-            formats.push(node.status().await.unwrap().format);
-        }
-        formats
+/// Starts a cluster of the last release that writes this format, and reads all formats.
+async fn found(homes: &[Home; NODES], format: Format) -> [Process; NODES] {
+    let limit = format!("--newest-format={}", format.number());
+    let founders = homes.clone().map(|home| home.with_argument(limit.clone()).start());
+    for node in &founders {
+        node.wait_for_status("all members", |status| status.other_members().count() == NODES - 1)
+            .await;
     }
+    all_converged(&founders.each_ref()).await;
+    for node in founders {
+        node.stop().await;
+    }
+    let nodes = homes.each_ref().map(Home::start);
+    all_ready(&nodes.each_ref()).await;
+    all_converged(&nodes.each_ref()).await;
+    until_format(&nodes.each_ref(), format).await;
+    nodes
+}
 
-    /// Switches all nodes to the newest format.
-    async fn upgrade_format(&self) {
-        let client = running(&self.nodes)[0].client();
-        // It is refused until this node has heard which formats the others read.
-        wait::until("the format is upgraded", async || client.upgrade().await).await;
-        let is_newest = async || self.formats().await == [Format::NEWEST.number(); NODES];
-        wait::until("all nodes write the newest format", is_newest).await;
+async fn until_format(nodes: &[&Process], format: Format) {
+    for node in nodes {
+        let what = format!("format {}", format.number());
+        node.wait_for_status(&what, |status| status.format == format.number()).await;
     }
 }
 
@@ -74,31 +83,7 @@ async fn a_cluster_that_still_has_the_format_of_release_0_1_is_upgraded_too() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the program of the last release in KVS_RELEASED"]
-async fn both_releases_replicate_with_each_other_in_every_role() {
-    replicate_in_every_role(last_release()).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the program of release 0.2 in KVS_RELEASED_0_2"]
-async fn release_0_2_still_replicates_with_this_one_in_every_role() {
-    replicate_in_every_role(release_0_2()).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the program of the last release in KVS_RELEASED"]
-async fn the_deployments_of_a_node_of_the_last_release_are_undone_there_and_restored_after_its_upgrade()
- {
-    undo_and_restore_deployments(&last_release()).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the program of release 0.3 in KVS_RELEASED_0_3"]
-async fn the_deployments_of_a_node_of_release_0_3_are_undone_there_and_restored_after_its_upgrade()
-{
-    undo_and_restore_deployments(&release_0_3()).await;
-}
-
-async fn undo_and_restore_deployments(released: &Path) {
+async fn deployments_are_undone_at_the_earlier_node_and_restored_after_its_upgrade() {
     let site = Site::new();
     let home = site.home(1, "clustering_enabled: false\n");
     let files = tempfile::tempdir().unwrap();
@@ -123,7 +108,7 @@ async fn undo_and_restore_deployments(released: &Path) {
         .status
         .code()
     };
-    let node = home.with_program(released).start_ready().await;
+    let node = home.with_program(&last_release()).start_ready().await;
     assert_eq!([apply("2", "true"), apply("3", "false")], [Some(0), Some(6)]);
     let undo = node.client().delivery("shop", None, false).await.unwrap().current.unwrap();
     node.stop().await;
@@ -137,7 +122,10 @@ async fn undo_and_restore_deployments(released: &Path) {
 
 /// The nodes are upgraded one by one, and then return in the same order. So each release is once on each side of a
 /// link or a mirror while the other release is on the other side.
-async fn replicate_in_every_role(released: PathBuf) {
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the program of the last release in KVS_RELEASED"]
+async fn both_releases_replicate_with_each_other_in_every_role() {
+    let released = last_release();
     let roll = async |role| {
         let mut deployment =
             Deployment::start(role, &mut |home| home.with_program(&released)).await?;
@@ -161,13 +149,15 @@ async fn replicate_in_every_role(released: PathBuf) {
 }
 
 /// The commands of this release work with a node of the last one, or say that it must be upgraded.
-fn check_commands(home: &Home) {
+fn check_commands(home: &Home, format: Format) {
     for command in ["put a 1", "history a", "cluster status", "member list", "backup list"] {
         home.run(command.split(' '));
     }
-    let output = home.attempt(["cluster", "upgrade"]);
-    let names_release = String::from_utf8_lossy(&output.stderr).contains(" release");
-    assert!(!output.status.success() && names_release, "{output:?}");
+    if format == Format::NEWEST {
+        let output = home.attempt(["cluster", "upgrade"]);
+        let names_release = String::from_utf8_lossy(&output.stderr).contains(" release");
+        assert!(!output.status.success() && names_release, "{output:?}");
+    }
 }
 
 /// Begins with a cluster of the last release that writes this format.
@@ -178,31 +168,26 @@ async fn upgrade_and_return(format: Format) {
     let mut create = earlier[0].program();
     create.args(["cluster", "new", "--out"]).arg(site.path("cluster.kvs"));
     assert!(create.output().unwrap().status.success());
-    let limit = format!("--newest-format={}", format.number());
-    let nodes = earlier.clone().map(|home| Some(home.with_argument(limit.clone()).start()));
+    let nodes = found(&earlier, format).await.map(Some);
     all_connected(&running(&nodes)).await;
-    check_commands(&homes[0]);
+    check_commands(&homes[0], format);
     let addresses = homes.each_ref().map(Home::address);
     let balancer =
         Balancer::start((site.ip(200), PORT).into(), addresses, Seed::choose().part(0)).await;
     let mut load = Load { nodes, sessions: balancer.start_sessions().await };
-    let formats = [format.number(); NODES];
     let rounds = seed::rounds(1);
     for _ in 0..rounds {
         load.roll(&homes).await;
+        until_format(&running(&load.nodes), Format::Four).await;
         load.roll(&earlier).await;
     }
-    load.roll(&homes).await;
-    assert_eq!(load.formats().await, formats, "only an administrator changes the format");
-
-    load.upgrade_format().await;
     balancer.add_watcher(&mut load.sessions).await;
     load.roll(&homes).await;
     load.sessions.stop_clients().await;
     all_converged(&running(&load.nodes)).await;
     let report = load.sessions.finish(DEADLINE).await;
     let result = serde_json::json!({
-        "restarts": (2 * rounds + 2) * NODES as u64,
+        "restarts": (2 * rounds + 1) * NODES as u64,
         "writes": report.written,
         "reads": report.read,
         "failed_requests": report.failed,

@@ -1,5 +1,5 @@
-//! Two sites of the last release, each with an edge, move to this release node by node, and return. Meanwhile, users write
-//! at both sites, and watchers and live copies follow them.
+//! The sites of a cluster of the last release, each with an edge, move to this release node by node, and return. Meanwhile,
+//! users write at every site, and watchers and live copies follow them.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -16,27 +16,28 @@ const WORKLOAD: Workload =
     Workload { prefix: "load", pace: Duration::from_millis(40), writes_per_key: 5 };
 /// Acknowledged writes between two restarts.
 const WRITES: u64 = 20;
-/// The indexes of the nodes of each site, and of its edge.
-const SITES: [([usize; 2], usize); 2] = [([0, 1], 4), ([2, 3], 5)];
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the program of the last release in KVS_RELEASED"]
+async fn three_nodes_and_their_edge_are_upgraded_under_load_and_return() {
+    let site = Site::new();
+    // The edge changes while its hub has nodes of both releases.
+    Fleet::start(&[&site.cluster::<3>(AUTH)]).await.upgrade_and_return(&[0, 3, 1, 2]).await;
+}
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the program of the last release in KVS_RELEASED"]
 async fn two_sites_and_their_edges_are_upgraded_under_load_and_return() {
-    let mut fleet = Fleet::start().await;
+    let sites = TwoSites::<2, 2>::new(AUTH);
     // One edge changes before its hub, and the other one after it.
-    let order = [5, 0, 1, 2, 3, 4];
-    for index in order {
-        fleet.restart(index, Path::new(KVS)).await;
-    }
-    fleet.deploy().await;
-    for index in order {
-        fleet.restart(index, &last_release()).await;
-    }
-    fleet.finish().await;
+    Fleet::start(&[&sites.fra, &sites.iad]).await.upgrade_and_return(&[5, 0, 1, 2, 3, 4]).await;
 }
 
 struct Fleet {
+    /// The homes of all nodes, and then those of the edges.
     homes: Vec<Home>,
+    /// For each site, the indexes of its nodes and of its edge.
+    sites: Vec<(Vec<usize>, usize)>,
     processes: BTreeMap<usize, Process>,
     token: String,
     /// The token of a user who was disabled before the upgrade.
@@ -45,14 +46,17 @@ struct Fleet {
     copies: Vec<Live>,
     sessions: Sessions,
     round: u64,
-    _folders: (TwoSites<2, 2>, Site),
+    _shops: Site,
 }
 
 impl Fleet {
-    async fn start() -> Self {
-        let (sites, shops, released) = (TwoSites::<2, 2>::new(AUTH), Site::new(), last_release());
-        let mut homes: Vec<Home> =
-            sites.fra.iter().chain(&sites.iad).map(|home| home.with_program(&released)).collect();
+    async fn start(members: &[&[Home]]) -> Self {
+        let (shops, released) = (Site::new(), last_release());
+        let (mut homes, mut sites) = (Vec::new(), Vec::new());
+        for (site, edge) in members.iter().zip(members.concat().len()..) {
+            sites.push((Vec::from_iter(homes.len()..homes.len() + site.len()), edge));
+            homes.extend(site.iter().map(|home| home.with_program(&released)));
+        }
         let mut processes: BTreeMap<_, _> = homes.iter().map(Home::start).enumerate().collect();
         for process in processes.values() {
             process.wait_until_ready().await;
@@ -62,8 +66,9 @@ impl Fleet {
             run(&homes[0], &format!("token create --user {user}"))
         });
         run(&homes[0], "user disable ben");
-        for (nodes, edge) in SITES {
-            let hub = nodes.map(|node| format!("--hub {}", processes[&node].url())).join(" ");
+        for &(ref nodes, edge) in &sites {
+            let hub = nodes.iter().map(|node| format!("--hub {}", processes[node].url()));
+            let hub = hub.collect::<Vec<_>>().join(" ");
             let invite = format!("edge invite edge{edge} --pull shop --pull load {hub}");
             let invitation = run(&homes[nodes[0]], &format!("{invite} --push state/{edge}"));
             let home = shops.home(edge.try_into().unwrap(), "edge_file: invitation\n");
@@ -74,13 +79,14 @@ impl Fleet {
         }
         let mut fleet = Self {
             homes,
+            sites,
             processes,
             token,
             refused_token,
             copies: Vec::new(),
             sessions: Sessions::new(WORKLOAD),
             round: 0,
-            _folders: (sites, shops),
+            _shops: shops,
         };
         fleet.start_clients().await;
         fleet.exchange().await;
@@ -92,11 +98,11 @@ impl Fleet {
             let client = self.client(&[index]);
             self.copies.push(wait::until("a copy loads", async || client.live("shop").await).await);
         }
-        for (nodes, _) in SITES {
-            self.sessions.add_watcher(&self.client(&nodes), None).await.unwrap();
+        for (nodes, _) in &self.sites {
+            self.sessions.add_watcher(&self.client(nodes), None).await.unwrap();
         }
-        for (nodes, _) in SITES {
-            self.sessions.add_client(self.client(&nodes), &nodes[0].to_string());
+        for (nodes, _) in &self.sites {
+            self.sessions.add_client(self.client(nodes), &nodes[0].to_string());
         }
     }
 
@@ -108,13 +114,31 @@ impl Fleet {
         Client::with_settings(settings).unwrap()
     }
 
+    async fn upgrade_and_return(mut self, order: &[usize]) {
+        for &index in order {
+            self.restart(index, Path::new(KVS)).await;
+        }
+        self.deploy().await;
+        for &index in order {
+            self.restart(index, &last_release()).await;
+        }
+        self.finish().await;
+    }
+
     async fn restart(&mut self, index: usize, program: &Path) {
+        let text = self.round.to_string();
+        for (_, edge) in &self.sites {
+            self.processes[edge].put(&format!("state/{edge}/before"), &text).await;
+        }
         self.processes.remove(&index).unwrap().stop().await;
         let process = self.homes[index].with_program(program).start();
         process.wait_until_ready().await;
         let version = process.client().health().await.unwrap().version;
         assert_eq!(version == env!("CARGO_PKG_VERSION"), program == Path::new(KVS), "{version}");
         self.processes.insert(index, process);
+        for (nodes, edge) in &self.sites {
+            until_value(&self.client(nodes), &format!("state/{edge}/before"), Some(&text)).await;
+        }
         self.exchange().await;
     }
 
@@ -123,16 +147,16 @@ impl Fleet {
         self.sessions.wait_for_writes(self.sessions.written() + WRITES).await;
         self.round += 1;
         let text = self.round.to_string();
-        for (nodes, edge) in SITES {
-            self.client(&nodes).put(&format!("shop/{edge}"), json(&text)).await.unwrap();
-            self.processes[&edge].put(&format!("state/{edge}/round"), &text).await;
+        for (nodes, edge) in &self.sites {
+            self.client(nodes).put(&format!("shop/{edge}"), json(&text)).await.unwrap();
+            self.processes[edge].put(&format!("state/{edge}/round"), &text).await;
         }
-        for (_, edge) in SITES {
+        for (_, edge) in &self.sites {
             self.until_copies_show(&edge.to_string(), self.round).await;
         }
-        for node in SITES.into_iter().flat_map(|(nodes, _)| nodes) {
+        for node in self.sites.iter().flat_map(|(nodes, _)| nodes.clone()) {
             let client = self.client(&[node]);
-            for (_, edge) in SITES {
+            for (_, edge) in &self.sites {
                 until_value(&client, &format!("state/{edge}/round"), Some(&text)).await;
             }
             let disabled = Client::new(&self.processes[&node].url(), Some(&self.refused_token));
@@ -154,7 +178,10 @@ impl Fleet {
         std::fs::write(folder.join("limit.json"), "20").unwrap();
         let options = "--under shop/deployed --parse --yes --wait --timeout 1m";
         let output = self.homes[0].run(format!("apply {} {options}", folder.display()).split(' '));
-        assert!(output.contains("4/4 nodes") && output.contains("2/2 edges"), "{output}");
+        let (nodes, edges) = (self.homes.len() - self.sites.len(), self.sites.len());
+        for confirmed in [format!("{nodes}/{nodes} nodes"), format!("{edges}/{edges} edges")] {
+            assert!(output.contains(&confirmed), "{output}");
+        }
         self.until_copies_show("deployed/limit", 20).await;
     }
 
@@ -171,7 +198,7 @@ impl Fleet {
         let keys = values(&loads[0]).len() as u64;
         println!("upgrade: {} writes to {keys} keys, {} failed", report.written, report.failed);
         assert!(keys * WORKLOAD.writes_per_key >= report.written, "{keys} keys: {report:?}");
-        assert_eq!(report.held_up, Vec::<String>::new());
+        assert_eq!(report.failures, Vec::<String>::new());
         assert_eq!(report.check(), Ok(()));
     }
 }
