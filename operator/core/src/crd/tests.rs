@@ -6,8 +6,9 @@ use super::*;
 
 mod kinds;
 mod kubernetes;
+mod stored;
 
-fn schema() -> Value {
+fn schema() -> &'static Value {
     kinds::schema("KvsCluster")
 }
 
@@ -90,7 +91,7 @@ fn minimal_cluster_is_valid_and_gets_defaults() {
     let smallest = cluster("db", json!({}));
     assert_eq!(refused(&smallest, None), Vec::<String>::new());
     let read: KvsClusterSpec = serde_json::from_value(smallest["spec"].clone()).unwrap();
-    let filled = kube_cel::apply_defaults(&schema(), &smallest);
+    let filled = kube_cel::apply_defaults(schema(), &smallest);
     let from_schema: KvsClusterSpec = serde_json::from_value(filled["spec"].clone()).unwrap();
     assert_eq!(read, from_schema);
     assert_eq!(read.replicas, 3);
@@ -266,7 +267,7 @@ fn limits_with_a_mistaken_unit_are_rejected() {
 #[test]
 fn a_new_object_has_a_status_that_deployment_tools_wait_for() {
     for kind in ["KvsCluster", "KvsUser", "KvsConfigMap"] {
-        let new = kube_cel::apply_defaults(&kinds::schema(kind), &json!({}));
+        let new = kube_cel::apply_defaults(kinds::schema(kind), &json!({}));
         assert_eq!(new["status"]["observedGeneration"], 0, "{kind}");
     }
 }
@@ -280,7 +281,7 @@ fn settings_have_the_default_that_server_side_apply_needs() {
 fn every_rule_has_a_test() {
     // A new rule changes this number, as a reminder to test it. Rules of settings derive from the node's own
     // patterns.
-    let mut schema = schema();
+    let mut schema = schema().clone();
     schema["properties"]["spec"]["properties"]["config"].take();
     assert_eq!(schema.to_string().matches("\"rule\":").count(), 121);
 }

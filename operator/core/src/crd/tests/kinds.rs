@@ -1,29 +1,42 @@
 //! CEL rules of all kinds but `KvsCluster`, evaluated by `kube-cel`.
 
+use std::sync::LazyLock;
+
+use kube_cel::{CompiledSchema, ValidationError};
 use serde_json::{Value, json};
 
 use super::*;
 
-pub(super) fn schema(kind: &str) -> Value {
-    let mut all = definitions().into_iter();
-    let definition = all.find(|one| one.spec.names.kind == kind).unwrap();
-    let definition = serde_json::to_value(definition).unwrap();
-    definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"].clone()
+/// The schema of each kind. Generating the schemas and compiling their rules takes far longer than a check.
+static SCHEMAS: LazyLock<BTreeMap<String, Value>> = LazyLock::new(|| {
+    let schemas = definitions().map(|definition| {
+        let schema = json!(definition.spec.versions[0].schema)["openAPIV3Schema"].take();
+        (definition.spec.names.kind, schema)
+    });
+    schemas.into()
+});
+
+static RULES: LazyLock<BTreeMap<&str, CompiledSchema>> = LazyLock::new(|| {
+    SCHEMAS.iter().map(|(kind, schema)| (kind.as_str(), kube_cel::compile_schema(schema))).collect()
+});
+
+pub(super) fn schema(kind: &str) -> &'static Value {
+    &SCHEMAS[kind]
+}
+
+/// The rules that the object violates, after defaulting.
+pub(super) fn violations(kind: &str, object: &Value, old: Option<&Value>) -> Vec<ValidationError> {
+    let errors = kube_cel::validate_compiled(&RULES[kind], object, old).err();
+    errors.map_or_default(kube_cel::ValidationErrors::into_vec)
 }
 
 fn object(name: &str, spec: &Value) -> Value {
     json!({ "metadata": { "name": name }, "spec": spec })
 }
 
-/// Messages of the rules that the object violates, after defaulting.
+/// The messages of those rules.
 pub(super) fn refused(kind: &str, object: &Value, old: Option<&Value>) -> Vec<String> {
-    let schema = schema(kind);
-    let filled = |object: &Value| kube_cel::apply_defaults(&schema, object);
-    let (object, old) = (filled(object), old.map(filled));
-    match kube_cel::validate(&schema, &object, old.as_ref()) {
-        Ok(()) => Vec::new(),
-        Err(errors) => errors.into_vec().into_iter().map(|error| error.message).collect(),
-    }
+    violations(kind, object, old).into_iter().map(|error| error.message).collect()
 }
 
 /// Checks that a spec is valid, or violates one rule with this message.
@@ -312,18 +325,18 @@ fn fields_of_config_maps_that_exclude_each_other_are_refused() {
 #[test]
 fn schema_defaults_match_the_types() {
     let filled =
-        kube_cel::apply_defaults(&schema("KvsBackupSchedule"), &object("a", &nightly("0 3 * * *")));
+        kube_cel::apply_defaults(schema("KvsBackupSchedule"), &object("a", &nightly("0 3 * * *")));
     let from_schema: KvsBackupScheduleSpec =
         serde_json::from_value(filled["spec"].clone()).unwrap();
     let read = serde_json::from_value(nightly("0 3 * * *")).unwrap();
     assert_eq!(from_schema, read);
     assert_eq!((read.keep, read.suspend), (7, false));
     let spec = cart(json!({ "token": { "secretName": "a" } }));
-    let filled = kube_cel::apply_defaults(&schema("KvsUser"), &object("a", &spec));
+    let filled = kube_cel::apply_defaults(schema("KvsUser"), &object("a", &spec));
     let from_schema: KvsUserSpec = serde_json::from_value(filled["spec"].clone()).unwrap();
     assert_eq!(from_schema, serde_json::from_value(spec).unwrap());
     let spec = copy(json!({}));
-    let filled = kube_cel::apply_defaults(&schema("KvsConfigMap"), &object("a", &spec));
+    let filled = kube_cel::apply_defaults(schema("KvsConfigMap"), &object("a", &spec));
     let from_schema: KvsConfigMapSpec = serde_json::from_value(filled["spec"].clone()).unwrap();
     assert_eq!(from_schema, serde_json::from_value(spec).unwrap());
 }

@@ -14,7 +14,7 @@ fn matches(pattern: &str, text: &str) -> bool {
 }
 
 /// Adds the paths of fields that violate the schema, apart from its rules.
-fn out_of_bounds(schema: &Value, value: &Value, path: &str, found: &mut Vec<String>) {
+pub(super) fn out_of_bounds(schema: &Value, value: &Value, path: &str, found: &mut Vec<String>) {
     let bound = |name: &str| schema[name].as_f64();
     let length = |least: &str, most: &str, is: usize| {
         let is = u32::try_from(is).map_or(f64::MAX, f64::from);
@@ -52,9 +52,8 @@ fn fields(spec: Value) -> Vec<String> {
     let (schema, object) = (schema(), cluster("db", spec));
     let mut found = Vec::new();
     out_of_bounds(&schema["properties"]["spec"], &object["spec"], "spec", &mut found);
-    if let Err(errors) = kube_cel::validate(&schema, &object, None) {
-        found.extend(errors.into_vec().into_iter().map(|error| error.field_path));
-    }
+    let violations = kinds::violations("KvsCluster", &object, None);
+    found.extend(violations.into_iter().map(|error| error.field_path));
     found
 }
 
