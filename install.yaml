@@ -3286,7 +3286,7 @@ spec:
             metadata.name must begin with a letter and have only lower-case letters, digits
             and hyphens, since Services are named after it
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
-        - message: "spec.site cannot be removed while the store has other sites: remove those first, with `kvs site leave` or `kvs site forget`"
+        - message: "spec.site cannot be removed while the store has other sites: remove those first, with `kvs cluster remove --site NAME`"
           rule: >-
             has(self.spec.site) || !has(oldSelf.spec.site) || !has(oldSelf.status) ||
             !has(oldSelf.status.otherSites)
@@ -4330,7 +4330,7 @@ spec:
     subresources:
       status: {}
 ---
-# The rest is rendered from charts/kvs-operator. Checksum: 2419181972d11235
+# The rest is rendered from charts/kvs-operator. Checksum: a3888558b5a16022
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -4347,6 +4347,7 @@ metadata:
   labels:
     app.kubernetes.io/name: kvs-operator
     app.kubernetes.io/version: "0.6.0"
+
 ---
 # Source: kvs-operator/templates/rights.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -4429,6 +4430,8 @@ rules:
 - apiGroups: [monitoring.coreos.com]
   resources: [servicemonitors]
   verbs: [list, watch, create, patch, delete]
+
+
 ---
 # Source: kvs-operator/templates/users.yaml
 # Who may view a namespace may view its clusters; who may edit it may change them.
@@ -4446,6 +4449,7 @@ rules:
 - apiGroups: [kvs.kalzu.dev]
   resources: [kvsclusters, kvsbackups, kvsbackupschedules, kvsusers, kvsconfigmaps]
   verbs: [get, list, watch]
+
 ---
 # Source: kvs-operator/templates/users.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -4494,6 +4498,7 @@ rules:
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [get, watch, create, update]
+
 ---
 # Source: kvs-operator/templates/rights.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -4512,6 +4517,7 @@ subjects:
 - kind: ServiceAccount
   name: kvs-operator
   namespace: kvs-system
+
 ---
 # Source: kvs-operator/templates/operator.yaml
 apiVersion: apps/v1

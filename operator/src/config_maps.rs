@@ -148,7 +148,7 @@ impl ConfigMapReconciler<'_> {
                 return Ok(Action::requeue(REQUEUE_WAITING));
             }
         };
-        let status = config_map::deployed_status(self.map, &ready, synced, context::now());
+        let status = config_map::status(self.map, &ready, synced, context::now());
         let again = config_map::next_check(&status, again, context::now());
         objects::update_status(self.ctx, self.map, self.map.status.as_ref(), status).await?;
         if config_map::is_new_refusal(self.map, &ready) {

@@ -12,10 +12,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use kvs_client::{
-    ClusterFile, ClusterStatus, Departure, Duties, DutyOrder, DutyRequest, Membership, PeerStatus,
-    Phase,
-};
+use kvs_client::{ClusterFile, ClusterStatus, Duties, DutyOrder, DutyRequest, PeerStatus, Phase};
 use kvs_operator_core::names::{Names, PEER_PORT};
 use kvs_operator_core::observed::{
     Departure, Membership, NodePhase, NodeProblem, ObservedMember, ObservedPeer, Ordinal,
@@ -144,7 +141,7 @@ fn member(name: &str, status: ClusterStatus, duties: Duties) -> Result<ObservedM
         },
         draining: duties.draining,
         departure: match departure {
-            Some(Departure::Left) => Some(Departure::Left),
+            Some(kvs_client::Departure::Left) => Some(Departure::Left),
             Some(_) => Some(Departure::Leaving),
             None => None,
         },
@@ -153,15 +150,14 @@ fn member(name: &str, status: ClusterStatus, duties: Duties) -> Result<ObservedM
         peers: status.peers.iter().map(|one| peer(one, sites::is_remote(&status, one))).collect(),
         secrets: duties.secrets,
         rescue: duties.rescue,
-        supports_join: duties.supports_join,
     })
 }
 
 fn peer(status: &PeerStatus, remote: bool) -> (Uuid, ObservedPeer) {
     let membership = match status.membership() {
-        Some(Membership::Joined) => Membership::Joined,
-        Some(Membership::Left) => Membership::Left,
-        Some(Membership::Forgotten) => Membership::Forgotten,
+        Some(kvs_client::Membership::Joined) => Membership::Joined,
+        Some(kvs_client::Membership::Left) => Membership::Left,
+        Some(kvs_client::Membership::Forgotten) => Membership::Forgotten,
         _ => Membership::NonMember,
     };
     let PeerStatus { id, reachable, founded_apart, agreed, .. } = *status;

@@ -63,7 +63,7 @@ pub async fn find_by_name(client: &Client, object: &Value) -> Result<Option<Valu
 }
 
 /// The object of this kind and name as it is now, with all fields.
-pub(crate) async fn find_live<K>(client: &Client, object: &K) -> Result<Option<Value>, Error>
+async fn find_live<K>(client: &Client, object: &K) -> Result<Option<Value>, Error>
 where
     K: Resource<DynamicType = ()> + Sync,
 {

@@ -196,7 +196,7 @@ impl<'a> Reconciler<'a> {
 
     /// Returns the status as the API server has it.
     async fn write_status(&self, new: KvsClusterStatus) -> Result<KvsClusterStatus, kube::Error> {
-        let new = self.ctx.api_support.supported_status("KvsCluster", new);
+        let new = self.ctx.api_support.supported_status("KvsCluster", status::with_summary(new));
         if self.cluster.status.as_ref().is_some_and(|before| is_same_status(before, &new)) {
             return Ok(new);
         }
@@ -206,7 +206,7 @@ impl<'a> Reconciler<'a> {
             "apiVersion": "kvs.kalzu.dev/v1alpha1",
             "kind": "KvsCluster",
             "metadata": { "uid": self.cluster.metadata.uid },
-            "status": self.ctx.api_support.supported_status("KvsCluster", status::with_summary(&new)),
+            "status": new,
         });
         let params = PatchParams::apply(MANAGER).force();
         let name = &self.builder.names.cluster;

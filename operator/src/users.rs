@@ -203,15 +203,12 @@ impl UserReconciler<'_> {
         cluster_handle: &ClusterHandle,
         node: &nodes::NodeApi<'_>,
     ) -> Result<Option<String>, ApiError> {
-        // Nodes of earlier releases would log the request as malformed.
-        let mut members = cluster_handle.snapshot.observed.members.values();
-        let can_check = members.any(|member| member.node == node.id() && member.supports_join);
         match user::verification(self.user, &cluster_handle.cluster) {
             Verification::Missing => {
                 Ok(Some("set spec.config.kubernetes.audience in the KvsCluster".to_owned()))
             }
-            Verification::Kubernetes if can_check => node.service_account_problem().await,
-            Verification::Kubernetes | Verification::Other => Ok(None),
+            Verification::Kubernetes => node.service_account_problem().await,
+            Verification::Other => Ok(None),
         }
     }
 

@@ -3288,7 +3288,7 @@ spec:
             metadata.name must begin with a letter and have only lower-case letters, digits
             and hyphens, since Services are named after it
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
-        - message: "spec.site cannot be removed while the store has other sites: remove those first, with `kvs site leave` or `kvs site forget`"
+        - message: "spec.site cannot be removed while the store has other sites: remove those first, with `kvs cluster remove --site NAME`"
           rule: >-
             has(self.spec.site) || !has(oldSelf.spec.site) || !has(oldSelf.status) ||
             !has(oldSelf.status.otherSites)

@@ -18,12 +18,13 @@ use std::time::Duration;
 use kvs_types::scope::MAX_SCOPES;
 use kvs_types::{Key, ScopeSet};
 
-use crate::crd::{ConfigItem, ConfigSource, KvsConfigMap, ObjectKind, Site};
+use crate::crd::{ConfigItem, ConfigSource, KvsConfigMap, ObjectKind};
+use crate::observed::ObservedState;
+use crate::plan::too_old;
 use crate::ready::ReadyCondition;
 
 pub use self::object::{HASH, ObjectStep, Store, check_type, data_of, next, release};
-pub use self::status::{Deployed, deployed_status, status};
-pub use self::status::{is_new_refusal, is_unready, next_check};
+pub use self::status::{Deployed, is_new_refusal, is_unready, next_check, status};
 pub use self::timestamps::{Position, Timestamps};
 pub use self::writers::{SiteDeployment, other_owner, other_writer};
 
@@ -57,6 +58,12 @@ pub fn check_prefix(map: &KvsConfigMap) -> Result<(), ReadyCondition> {
     let invalid =
         |error| ReadyCondition::not_ready("InvalidPrefix", format!("spec.prefix: {error}"));
     Key::client(&map.spec.prefix).map(drop).map_err(invalid)
+}
+
+/// Fails while a node is too old. It may ignore a hold, or let a key that it lacks pass for a deleted one.
+pub fn check_nodes(observed: &ObservedState) -> Result<(), ReadyCondition> {
+    too_old(observed)
+        .map_or(Ok(()), |reason| Err(ReadyCondition::not_ready(reason.name(), reason.to_string())))
 }
 
 /// Scopes that these `KvsConfigMap`s require, for one user. Modes of keys are ignored: a key that they hide
@@ -223,17 +230,7 @@ pub fn key_changes(
     })
 }
 
-/// The same at a site. Only the owner writes, since sites with different objects would overwrite each other forever.
-pub fn key_changes_at(
-    site: Option<&Site>,
-    map: &KvsConfigMap,
-    data: &Data,
-    values: &Values,
-) -> Result<KeyChanges, ReadyCondition> {
-    key_changes_beside(other_writer(site, map, []), map, data, values)
-}
-
-/// The same, unless there is [another writer](other_writer).
+/// The same, unless there is [another writer](other_writer). Two with different objects would overwrite each other forever.
 pub fn key_changes_beside(
     other_writer: Option<ReadyCondition>,
     map: &KvsConfigMap,

@@ -46,12 +46,11 @@ pub use self::schedule::{KvsBackupSchedule, KvsBackupScheduleSpec, KvsBackupSche
 pub use self::service::{Service, ServiceType, Tls, TlsMode};
 pub use self::site::{Link, LinkService, OtherSite, Site};
 pub use self::state::{
-    KvsClusterStatus, MemberState, MemberStatus, MemberWithoutPod, Operation, PlannedStep,
+    KvsClusterStatus, LastBackup, MemberState, MemberStatus, MemberWithoutPod, Operation,
+    PlannedStep,
 };
-pub(crate) use self::state::{LastBackup, Summary};
 pub use self::storage::{Bootstrap, FromBackup, Retain, Storage};
 pub use self::teams::{Declared, DeclaredKind, Group, Quota};
-pub use self::user::SecretMetadata;
 pub use self::user::{KvsUser, KvsUserSpec, KvsUserStatus, ServiceAccountName, UserToken};
 
 /// API group of all custom resources.

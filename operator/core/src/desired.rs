@@ -65,6 +65,8 @@ pub struct DesiredState {
     pub backup: Option<String>,
     /// Hash of the active pod template.
     pub template_hash: String,
+    /// Whether `spec.image` is set. Otherwise a new template has the image of this release.
+    pub pins_image: bool,
 }
 
 impl DesiredState {
@@ -93,6 +95,7 @@ impl DesiredState {
             rotation: count(spec.rotation),
             backup: spec.bootstrap.as_ref().map(|begins| begins.from_backup.name.clone()),
             template_hash: template_hash.to_owned(),
+            pins_image: spec.image.is_some(),
         }
     }
 

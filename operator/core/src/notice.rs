@@ -178,14 +178,14 @@ impl fmt::Display for Notice {
             Self::FoundedApart(one, other) => write!(
                 f,
                 "the store on {} and the store on {} were founded apart, so both serve but do not replicate: run `kvs \
-                 cluster rejoin --yes` in each pod of the store that is to give way, then `kvs cluster kept --merge` there",
+                 cluster rejoin --yes` in each pod of the store that is to give way, then `kvs cluster merge` there",
                 one.join(", "),
                 other.join(", ")
             ),
             Self::StoreKept(pods) => write!(
                 f,
                 "a store that was set aside on the disk of {} may have writes that the cluster lacks: in that pod, `kvs \
-                 cluster kept --merge` merges it, and `kvs cluster kept --delete --yes` deletes it",
+                 cluster merge` merges it, and `kvs cluster kept --delete --yes` deletes it",
                 pods.join(", ")
             ),
             Self::EdgeCopied(uid) => write!(
@@ -223,7 +223,7 @@ impl fmt::Display for Notice {
             Self::RemoteMember(node) => write!(
                 f,
                 "node {node} in spec.forget is not removed, because it belongs to another site: forget it there or, if \
-                 that whole site is lost, run `kvs site forget`"
+                 that whole site is lost, run `kvs cluster remove --site NAME`"
             ),
             Self::OverrideExpired(at) => write!(
                 f,

@@ -269,7 +269,8 @@ pub struct ObservedMember {
     pub departure: Option<Departure>,
     /// Its time, which is that of its machine unless the other nodes have outvoted that clock.
     pub now: UnixMillis,
-    /// How long it has run, whatever its clock did meanwhile. Nodes before 0.3 do not report it.
+    /// How long it has run, whatever its clock did meanwhile. Nodes before 0.3 do not report it, and the
+    /// operator restarts them for their upgrade.
     pub uptime: Option<Duration>,
     /// Other nodes, as it knows them.
     pub peers: BTreeMap<Uuid, ObservedPeer>,
@@ -277,9 +278,6 @@ pub struct ObservedMember {
     pub secrets: Vec<String>,
     /// Whether there is a kept store or a rescue file on its disk.
     pub rescue: bool,
-    /// Whether it stays out after leaving until it is asked to join. A node of an earlier release starts over
-    /// at its next start instead, and serves its old data if it reaches no member.
-    pub supports_join: bool,
     pub sites: ObservedSites,
 }
 

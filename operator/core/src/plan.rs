@@ -12,6 +12,7 @@ mod disks;
 mod disruption;
 mod failures;
 mod leave;
+mod releases;
 mod replicas;
 mod restore;
 mod rollout;
@@ -24,6 +25,7 @@ mod tests;
 
 pub use self::blocked::BlockedReason;
 pub use self::failures::failures;
+pub use self::releases::too_old;
 pub use self::step::{BlockedStep, DesiredStatefulSet, KeyringChange, OperationKind, Plan, Step};
 
 use std::collections::BTreeMap;
@@ -91,6 +93,8 @@ struct ClusterView<'a> {
     pods: u32,
     /// Steps that were already rejected.
     rejected: &'a RejectedSteps,
+    /// Set while a node has a release that is no longer supported.
+    too_old: Option<BlockedReason>,
 }
 
 /// Result of a stage.
@@ -147,11 +151,15 @@ impl<'a> ClusterView<'a> {
         // Deleting a `StatefulSet` may leave its pods behind, and a new one adopts them.
         let orphans = || observed.pods.last_key_value().map_or(0, |(last, _)| last + 1);
         let pods = observed.set.as_ref().map_or_else(orphans, |set| set.replicas);
-        Self { desired, observed, known_members: observed.known_members(), pods, rejected }
+        let (known_members, too_old) = (observed.known_members(), too_old(observed));
+        Self { desired, observed, known_members, pods, rejected, too_old }
     }
 
     fn plan(&self) -> Plan {
-        let plan = self.next_step();
+        let mut plan = self.next_step();
+        if let Some(reason) = self.too_old.clone() {
+            plan.block(OperationKind::Rollout, "upgrade the nodes".to_owned(), reason);
+        }
         Plan { fenced: disruption::fenced_nodes(self, &plan), store: store::state(self), ..plan }
     }
 
@@ -183,7 +191,7 @@ impl<'a> ClusterView<'a> {
         for stage in STAGES {
             match stage(self) {
                 StageResult::Done => {}
-                StageResult::Step(kind, step) => match self.rejected.blocks(&step) {
+                StageResult::Step(kind, step) => match self.blocks(kind, &step) {
                     Some(reason) => plan.block(kind, step.to_string(), reason),
                     None => return Plan { step: Some(step), kind: Some(kind), ..plan },
                 },
@@ -197,6 +205,10 @@ impl<'a> ClusterView<'a> {
             plan.blocked.push(BlockedStep { kind, step, reason });
         }
         plan
+    }
+
+    fn blocks(&self, kind: OperationKind, step: &Step) -> Option<BlockedReason> {
+        releases::blocks(self, kind, step).or_else(|| self.rejected.blocks(step))
     }
 
     fn is_up_to_date(&self, wanted: &DesiredStatefulSet) -> bool {

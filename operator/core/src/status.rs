@@ -80,6 +80,8 @@ pub fn status(input: &StatusInput<'_>) -> KvsClusterStatus {
         other_sites: links::other_sites(observed, &before),
         links: links::links(observed).to_vec(),
         declared: before.declared,
+        state: before.state,
+        last_backup: before.last_backup,
     }
 }
 

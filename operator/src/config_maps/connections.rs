@@ -34,8 +34,8 @@ use crate::users::account;
 
 /// Changes within this time are copied together.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// The time in which the changes of a batch arrive from a node of 0.2, which does not mark their end.
-const BATCH_TIME: Duration = Duration::from_millis(100);
+/// New selections within this time are loaded together.
+const SELECTION_DELAY: Duration = Duration::from_millis(100);
 /// After a failed attempt, all `KvsConfigMap`s of the cluster report its error for this time.
 const RETRY: Duration = Duration::from_secs(4);
 /// How often to check whether the cluster still has a `KvsConfigMap`.
@@ -358,41 +358,38 @@ impl Follower {
         loop {
             let before = state(&subscriber);
             tokio::select! {
-                           event = events.next_for(&mut subscriber) => {
-                               let Some(concerned) = self.apply(event, &subscriber) else { break };
-                               if due.is_empty() {
-                                   next = next.max(Instant::now() + BATCH_TIME);
-                               }
-                               due.extend(concerned);
-                               if state(&subscriber) != before {
-                                   due.extend(self.select(|_map| true));
-                               }
-                               if let Some(stream) = events.stream() {
-                                   subscriber.answer_roll_calls(stream, |instance| self.instances(&due, instance));
-                               }
-                           }
-                           () = sleep_until(next), if !due.is_empty() => {
-                               let names: HashSet<&str> = due.iter().map(|map| map.name.as_str()).collect();
-            self.copies.publish(&subscriber, |name| names.contains(name));
-                               self.trigger(due.drain());
-                               next = Instant::now() + INTERVAL;
-                           }
-                           () = self.copies.reselected.notified() => {
-                               // Many are added together at the start, and each new selection begins a load.
-                               sleep(BATCH_TIME).await;
-                               subscriber.select(self.copies.selection());
-                               let loaded = self.copies.publish(&subscriber, |_name| false);
-                               self.trigger(self.select(|map| loaded.contains(&map.name_any())));
-                           }
-                           () = self.end.cancelled() => break,
-                           _ = idle_check.tick() => {
-                               let names: HashSet<_> = self.select(|_map| true).map(|map| map.name).collect();
-                               self.copies.retain(|name| names.contains(name));
-                               if names.is_empty() {
-                                   break;
-                               }
-                           }
-                       }
+                event = events.next_for(&mut subscriber) => {
+                    let Some(concerned) = self.apply(event, &subscriber) else { break };
+                    due.extend(concerned);
+                    if state(&subscriber) != before {
+                        due.extend(self.select(|_map| true));
+                    }
+                    if let Some(stream) = events.stream() {
+                        subscriber.answer_roll_calls(stream, |instance| self.instances(&due, instance));
+                    }
+                }
+                () = sleep_until(next), if !due.is_empty() => {
+                    let names: HashSet<&str> = due.iter().map(|map| map.name.as_str()).collect();
+                    self.copies.publish(&subscriber, |name| names.contains(name));
+                    self.trigger(due.drain());
+                    next = Instant::now() + INTERVAL;
+                }
+                () = self.copies.reselected.notified() => {
+                    // Many are added together at the start, and each new selection begins a load.
+                    sleep(SELECTION_DELAY).await;
+                    subscriber.select(self.copies.selection());
+                    let loaded = self.copies.publish(&subscriber, |_name| false);
+                    self.trigger(self.select(|map| loaded.contains(&map.name_any())));
+                }
+                () = self.end.cancelled() => break,
+                _ = idle_check.tick() => {
+                    let names: HashSet<_> = self.select(|_map| true).map(|map| map.name).collect();
+                    self.copies.retain(|name| names.contains(name));
+                    if names.is_empty() {
+                        break;
+                    }
+                }
+            }
         }
         subscriber.select(self.copies.selection());
         drop(subscriber);

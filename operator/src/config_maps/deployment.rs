@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use kube::ResourceExt as _;
-use kvs_client::{Client, ClientError, Delivery, DeploymentWriter, ErrorCode};
+use kvs_client::{Client, ClientError, Delivery, DeploymentWriter};
 use kvs_operator_core::config_map::{self, SiteDeployment};
 use kvs_operator_core::crd::{DeploymentStatus, KvsConfigMap, Site};
 use kvs_operator_core::ready::ReadyCondition;
@@ -28,19 +28,9 @@ fn full_name(map: &KvsConfigMap) -> String {
     format!("{}/{}", map.namespace().unwrap_or_default(), map.name_any())
 }
 
-/// `None` from a node before release 0.3, which takes the route for an invalid key.
-pub(super) async fn delivery(
-    client: &Client,
-    prefix: &str,
-) -> Result<Option<Delivery>, ClientError> {
-    match client.delivery(prefix, None, true).await {
-        Err(error)
-            if matches!(error.code(), Some(ErrorCode::KeyMalformed | ErrorCode::NoRoute)) =>
-        {
-            Ok(None)
-        }
-        found => found.map(Some),
-    }
+/// The current deployment of a prefix, verified against its keys.
+pub(super) async fn delivery(client: &Client, prefix: &str) -> Result<Delivery, ClientError> {
+    client.delivery(prefix, None, true).await
 }
 
 /// See [`config_map::other_owner`].

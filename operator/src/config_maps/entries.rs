@@ -38,31 +38,27 @@ pub(super) async fn sync(
     let (client, prefix) = (source.client().with_optional_session(), &map.spec.prefix);
     // This comes first, so that the node refuses our deployment if the keys miss another one.
     let mut delivery = deployment::delivery(&client, prefix).await?;
-    let other_writer = other_writer
-        .or_else(|| deployment::other_owner(source.site.as_ref(), map, delivery.as_ref()?));
+    let other_writer =
+        other_writer.or_else(|| deployment::other_owner(source.site.as_ref(), map, &delivery));
     let is_writer = other_writer.is_none();
     let keys = source.copies.read(&client, map).await?;
     let data = config_map::data_of(map.spec.kind, object);
-    let earlier = Earlier::of(source.site.as_ref(), map, delivery.as_ref().filter(|_| is_writer));
+    let earlier = Earlier::of(source.site.as_ref(), map, is_writer.then_some(&delivery));
     let map = &*earlier.successor();
     let changes = config_map::key_changes_beside(other_writer, map, &data, &keys.values)
         .map_err(|refusal| earlier.explain(refusal))?;
     refuse_ciphertext(&map.spec.prefix, &changes, &keys.values)?;
     let items = items(changes)?;
     let (copied, mut not_atomic) = (Copied { keys: data.len(), changed: !items.is_empty() }, None);
-    let ends_holds = reversals::check(&client, map, delivery.as_ref(), &items).await?;
+    let ends_holds = reversals::check(&client, map, &delivery, &items).await?;
     if copied.changed || ends_holds && is_writer && config_map::owns_keys(map) {
         let before = delivery;
-        not_atomic = Writer { client: &client, guard: &ctx.guard, map }
-            .write(items, before.as_ref())
-            .await?;
+        not_atomic =
+            Writer { client: &client, guard: &ctx.guard, map }.write(items, &before).await?;
         delivery = deployment::delivery(&client, prefix).await?;
-        if let Some((before, after)) = before.as_ref().zip(delivery.as_ref()) {
-            reversals::record_reverted(ctx, map, &client, [before, after]).await;
-        }
+        reversals::record_reverted(ctx, map, &client, [&before, &delivery]).await;
     }
-    let deployed =
-        Deployed { deployment: delivery.as_ref().and_then(deployment::status), not_atomic };
+    let deployed = Deployed { deployment: deployment::status(&delivery), not_atomic };
     Ok(Synced { ready: copied.ready(map), copied, deployed })
 }
 
@@ -101,25 +97,18 @@ struct Writer<'a> {
 }
 
 impl Writer<'_> {
-    /// Returns the reason if the items were written one by one, as all were by earlier releases.
+    /// Returns the reason if the items were written one by one.
     async fn write(
         &self,
         items: Vec<BatchItem>,
-        delivery: Option<&Delivery>,
+        Delivery { current, accepts, .. }: &Delivery,
     ) -> Result<Option<String>, SyncError> {
-        let Some(delivery @ Delivery { current, accepts, .. }) = delivery else {
-            return self
-                .write_singly(items, "nodes before release 0.3 have no deployments".to_owned())
-                .await;
-        };
-        let (message, kind) =
-            (deployment::message(self.map), accepts.map(|_| DeploymentKind::Apply));
         let request = DeploymentRequest {
             id: new_id('d'),
             previous: current.clone(),
-            writer: delivery.records_writers().then(|| deployment::writer(self.map)),
-            message,
-            kind,
+            writer: Some(deployment::writer(self.map)),
+            message: deployment::message(self.map),
+            kind: Some(DeploymentKind::Apply),
             items,
             ..DeploymentRequest::default()
         };
@@ -232,17 +221,15 @@ mod tests {
             serde_json::from_value(json!({ "cluster": "db", "prefix": "a" })).unwrap(),
         );
         let ok = |body: Value| ResponseTemplate::new(200).set_body_json(body);
-        let (current, older) =
-            (ok(json!({ "nodes": [], "edges": [], "now": 1 })), problem(ErrorCode::KeyMalformed));
-        for (delivery, refusal, is_single) in [
-            (&current, ErrorCode::SchemaViolated, false),
-            (&current, ErrorCode::DeploymentOvertaken, false),
-            (&current, ErrorCode::PrefixManaged, true),
-            (&current, ErrorCode::UpgradeNeeded, true),
-            (&older, ErrorCode::KeyMalformed, true),
+        let delivery =
+            serde_json::from_value(json!({ "nodes": [], "edges": [], "now": 1 })).unwrap();
+        for (refusal, is_single) in [
+            (ErrorCode::SchemaViolated, false),
+            (ErrorCode::DeploymentOvertaken, false),
+            (ErrorCode::PrefixManaged, true),
+            (ErrorCode::UpgradeNeeded, true),
         ] {
             let (node, guard) = (MockServer::start().await, LeaseGuard::default());
-            Mock::given(path("/kv/a/_delivery")).respond_with(delivery.clone()).mount(&node).await;
             Mock::given(path("/kv/a/_deployments"))
                 .respond_with(problem(refusal))
                 .mount(&node)
@@ -263,10 +250,8 @@ mod tests {
                 delete: Vec::new(),
             })
             .unwrap();
-            let delivery = deployment::delivery(client, "a").await.unwrap();
             guard.renew(Instant::now());
-            let result =
-                Writer { client, guard: &guard, map: &map }.write(items, delivery.as_ref()).await;
+            let result = Writer { client, guard: &guard, map: &map }.write(items, &delivery).await;
             assert_eq!(
                 result.ok().map(|reason| reason.is_some()),
                 is_single.then_some(true),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kube::ResourceExt as _;
 use kube::runtime::events::EventType;
-use kvs_cli::deploy::unattended::{Outcome, Permitted, Provider, Report, Request};
+use kvs_cli::deploy::unattended::{Outcome, Permitted, Request};
 use kvs_client::Client;
 use kvs_operator_core::build::hash;
 use kvs_operator_core::config_map::{self, Copied, Deployed};
@@ -35,7 +35,7 @@ struct Remembered {
     /// The hash of all that the outcome follows from, except for schemas, modes and quotas.
     basis: String,
     until: Instant,
-    report: Report,
+    outcome: Outcome,
 }
 
 impl Applier {
@@ -49,12 +49,7 @@ impl Applier {
         kept: Duration,
     ) -> Result<Synced, SyncError> {
         let (client, prefix) = (source.client().with_optional_session(), &map.spec.prefix);
-        let mut delivery = deployment::delivery(&client, prefix).await?.ok_or_else(|| {
-            ReadyCondition::not_ready(
-                "Refused",
-                "source: files needs nodes of release 0.3 or later",
-            )
-        })?;
+        let mut delivery = deployment::delivery(&client, prefix).await?;
         let other_writer =
             other_writer.or_else(|| deployment::other_owner(source.site.as_ref(), map, &delivery));
         let earlier = Earlier::of(source.site.as_ref(), map, Some(&delivery));
@@ -72,12 +67,12 @@ impl Applier {
             .outcomes()
             .get(&map.uid())
             .filter(|it| it.basis == basis)
-            .map(|it| it.report.clone());
-        let Report { outcome, holds } = if let Some(known) = known {
+            .map(|it| it.outcome.clone());
+        let outcome = if let Some(known) = known {
             known
         } else {
-            let (report, node) = Box::pin(Self::run(ctx, (map, object), source, request)).await?;
-            match &report.outcome {
+            let (outcome, node) = Box::pin(Self::run(ctx, (map, object), source, request)).await?;
+            match &outcome {
                 Outcome::Equal { deployment, changed, .. }
                     if *changed || *deployment != delivery.current =>
                 {
@@ -87,11 +82,11 @@ impl Applier {
                 }
                 Outcome::Failed(_) => {}
                 _ => {
-                    let (until, report) = (Instant::now() + kept, report.clone());
-                    self.outcomes().insert(map.uid(), Remembered { basis, until, report });
+                    let (until, outcome) = (Instant::now() + kept, outcome.clone());
+                    self.outcomes().insert(map.uid(), Remembered { basis, until, outcome });
                 }
             }
-            report
+            outcome
         };
         let refusal = match outcome {
             Outcome::Equal { keys, changed, notices, .. } => {
@@ -120,8 +115,8 @@ impl Applier {
                 let taken = || earlier.explain(config_map::keys_taken(map, &Vec::from_iter(&keys)));
                 other_writer.unwrap_or_else(taken)
             }
-            Outcome::Refused(text) => reversals::held(map, &holds)
-                .unwrap_or_else(|| ReadyCondition::not_ready("Refused", message(&text))),
+            Outcome::Refused { reasons, holds } => reversals::held(map, &holds)
+                .unwrap_or_else(|| ReadyCondition::not_ready("Refused", message(&reasons))),
             Outcome::Failed(text) => ReadyCondition::not_ready(RETRYING, message(&text)),
         };
         Err(refusal.into())
@@ -133,26 +128,20 @@ impl Applier {
         (map, object): (&KvsConfigMap, &Value),
         source: &Source,
         request: Request,
-    ) -> Result<(Report, Client), SyncError> {
+    ) -> Result<(Outcome, Client), SyncError> {
         let (access, client) =
             Box::pin(source.recent_node.find(ctx, map, source.token.as_deref())).await?;
         let turn = ctx.turns.take(worker::COMMAND, worker::CONCURRENCY).await;
         let files = config_map::files(map, &config_map::data_of(map.spec.kind, object))?;
         let client = client.with_session_of(&source.client()).with_optional_session();
-        let is_secret = map.spec.kind == ObjectKind::Secret;
-        let provider = Provider { writer: Some(deployment::writer(map)), is_secret };
-        let job = Job { access, session: client.session(), request, provider };
+        let job = Job { access, session: client.session(), request };
         ctx.guard.check()?;
         let running = spawn_blocking(move || {
             let _turn = turn;
-            job.run(&files).unwrap_or_else(|error| {
-                Outcome::Failed(format!("cannot apply the files: {error}")).into()
-            })
+            job.run(&files)
+                .unwrap_or_else(|error| Outcome::Failed(format!("cannot apply the files: {error}")))
         });
-        Ok((
-            running.await.unwrap_or_else(|error| Outcome::Failed(error.to_string()).into()),
-            client,
-        ))
+        Ok((running.await.unwrap_or_else(|error| Outcome::Failed(error.to_string())), client))
     }
 
     fn outcomes(&self) -> MutexGuard<'_, HashMap<Option<String>, Remembered>> {
@@ -177,6 +166,8 @@ fn request(map: &KvsConfigMap, is_writer: bool) -> Request {
         permitted,
         allows_mass_delete: options.allow_mass_delete,
         allows_wider_access: options.allow_wider_access,
+        writer: Some(deployment::writer(map)),
+        is_secret: map.spec.kind == ObjectKind::Secret,
     }
 }
 

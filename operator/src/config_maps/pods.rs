@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, TryFutureExt as _};
 use kube::ResourceExt as _;
 use kvs_client::{Client, Endpoint, Endpoints};
+use kvs_operator_core::config_map::check_nodes;
 use kvs_operator_core::crd::KvsConfigMap;
 use kvs_operator_core::observed::{ObservedMember, Ordinal};
 use kvs_operator_core::ready::ReadyCondition;
@@ -48,6 +49,7 @@ impl Pods {
     async fn discover(&self) -> Result<Vec<Endpoint>, SyncError> {
         let mut endpoints = Vec::new();
         if let Some(found) = find_cluster(&self.ctx, &self.namespace, &self.cluster).await? {
+            check_nodes(&found.snapshot.observed)?;
             for ordinal in in_contact(&found.snapshot.observed.members, self.issuer) {
                 let Some(node) = found.api(ordinal) else { continue };
                 endpoints.push(self.endpoint(&found, &node).await?);
@@ -83,17 +85,21 @@ impl RecentNode {
     }
 }
 
-/// Fails for a cluster that is being deleted, too.
+/// Fails for a cluster that is being deleted or has nodes that are too old, too.
 pub(super) async fn cluster(
     ctx: &Context,
     namespace: &str,
     name: &str,
 ) -> Result<ClusterHandle, SyncError> {
     let found = find_cluster(ctx, namespace, name).await?;
-    found.filter(|found| found.cluster.metadata.deletion_timestamp.is_none()).ok_or_else(|| {
-        let text = format!("there is no KvsCluster {name} in this namespace");
-        ReadyCondition::not_ready("ClusterAbsent", text).into()
-    })
+    let found = found
+        .filter(|found| found.cluster.metadata.deletion_timestamp.is_none())
+        .ok_or_else(|| {
+            let text = format!("there is no KvsCluster {name} in this namespace");
+            ReadyCondition::not_ready("ClusterAbsent", text)
+        })?;
+    check_nodes(&found.snapshot.observed)?;
+    Ok(found)
 }
 
 /// See [`issuer`].
@@ -150,7 +156,6 @@ mod tests {
                 peers: (0..2).map(peer).collect(),
                 secrets: Vec::new(),
                 rescue: false,
-                supports_join: true,
                 uptime: None,
                 sites: ObservedSites::default(),
             }

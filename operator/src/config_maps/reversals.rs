@@ -24,12 +24,12 @@ pub(super) fn held(map: &KvsConfigMap, holds: &[Reversal]) -> Option<ReadyCondit
 pub(super) async fn check(
     client: &Client,
     map: &KvsConfigMap,
-    delivery: Option<&Delivery>,
+    delivery: &Delivery,
     items: &[BatchItem],
 ) -> Result<bool, SyncError> {
-    let Some(delivery) = delivery.filter(|it| it.holds().next().is_some()) else {
+    if delivery.holds().next().is_none() {
         return Ok(false);
-    };
+    }
     let ask = async |items: &[BatchItem]| {
         client.check_reversals(&map.spec.prefix, &ReversalRequest { items: items.to_vec() }).await
     };
@@ -132,7 +132,7 @@ mod tests {
             Mock::given(path("/kv/a/_reversals")).respond_with(response).mount(&node).await;
             let items: Vec<_> = keys.iter().copied().map(BatchItem::delete).collect();
             let client = Client::new(&node.uri(), None).unwrap();
-            let result = check(&client, &map, Some(&delivery()), &items).await.map_err(|error| {
+            let result = check(&client, &map, &delivery(), &items).await.map_err(|error| {
                 let SyncError::NotReady(ready) = error else { panic!("{error}") };
                 assert!(
                     ready.message.contains("by ann at 1970")

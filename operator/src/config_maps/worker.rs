@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
 use std::{env, fs};
 
-use kvs_cli::deploy::unattended::{Outcome, Provider, Report, Request};
+use kvs_cli::deploy::unattended::{Outcome, Request};
 use kvs_operator_core::config_map::Values;
 use rustix::process::{Resource, Rlimit, setrlimit};
 use serde::{Deserialize, Serialize};
@@ -23,18 +23,17 @@ const PROCESSOR_SECONDS: u64 = 15;
 /// Every pod can write here, even with a read-only root, and the files of a Secret reach no disk.
 const IN_MEMORY: &str = "/dev/shm";
 
-/// The standard input of a worker. The last line of its output is the [`Report`].
+/// The standard input of a worker. The last line of its output is the [`Outcome`].
 #[derive(Serialize, Deserialize)]
 pub(super) struct Job {
     pub(super) access: Access,
     pub(super) session: Option<String>,
     pub(super) request: Request,
-    pub(super) provider: Provider,
 }
 
 impl Job {
     /// Blocks until a worker has applied the files.
-    pub(super) fn run(&self, files: &Values) -> io::Result<Report> {
+    pub(super) fn run(&self, files: &Values) -> io::Result<Outcome> {
         let folder = tempfile::tempdir_in(IN_MEMORY).or_else(|_absent| tempfile::tempdir())?;
         for (name, content) in files {
             let path = folder.path().join(name);
@@ -53,11 +52,12 @@ impl Job {
         let output = worker.wait_with_output()?;
         sent.transpose()?;
         if output.status.code().is_none() {
-            return Ok(Outcome::Refused(format!(
+            let reasons = format!(
                 "the files may need more than {MEMORY_MIB} MiB of memory or {PROCESSOR_SECONDS} seconds of processor time ({}); \
                  simplify them, or run `kvs apply` in a Job",
                 output.status
-            )).into());
+            );
+            return Ok(Outcome::Refused { reasons, holds: Vec::new() });
         }
         let outcome = serde_json::from_str(
             String::from_utf8_lossy(&output.stdout).lines().last().unwrap_or_default(),
@@ -70,13 +70,13 @@ impl Job {
 
 /// Does the job on standard input, with the files of the working directory.
 pub fn main() -> ExitCode {
-    let outcome = work().unwrap_or_else(|error| Outcome::Failed(error.to_string()).into());
+    let outcome = work().unwrap_or_else(|error| Outcome::Failed(error.to_string()));
     writeln!(io::stdout(), "{}", serde_json::json!(outcome))
         .map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
 }
 
-fn work() -> Result<Report, Box<dyn Error>> {
-    let Job { access, session, request, provider } = serde_json::from_reader(io::stdin().lock())?;
+fn work() -> Result<Outcome, Box<dyn Error>> {
+    let Job { access, session, request } = serde_json::from_reader(io::stdin().lock())?;
     for (resource, most) in [
         (Resource::Data, MEMORY_MIB << 20),
         (Resource::Cpu, PROCESSOR_SECONDS),
@@ -88,5 +88,5 @@ fn work() -> Result<Report, Box<dyn Error>> {
     if let Some(session) = session {
         client.join_session(&session);
     }
-    Ok(request.run_for(provider, Path::new("."), &client))
+    Ok(request.run(Path::new("."), &client))
 }

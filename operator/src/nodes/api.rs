@@ -39,12 +39,6 @@ impl ApiError {
         self.problem().is_some_and(|problem| problem.kind == AUTH_DISABLED)
     }
 
-    /// Whether the node is too old to offer this path to the operator.
-    pub fn is_not_relayed(&self) -> bool {
-        let Self::Node(NodeError::Rejected(reply)) = self else { return false };
-        serde_json::from_str::<Value>(reply).is_ok_and(|error| error["code"] == "not-relayed")
-    }
-
     /// `None` if the node did not respond.
     pub fn problem(&self) -> Option<&Problem> {
         match self {

@@ -1,8 +1,6 @@
 //! What is wrong with a node, in its own words.
 
-use kvs_client::{
-    ClusterStatus, Duties, NodeProblem, PeerStatus, Phase, ProblemCode, Severity, Stops,
-};
+use kvs_client::{ClusterStatus, Duties, PeerStatus, Phase, ProblemCode, Severity, Stops};
 use kvs_operator_core::observed::{Effect, NodeProblem};
 use kvs_operator_core::text::truncate;
 
@@ -55,7 +53,7 @@ fn has_disk_fault(duties: &Duties) -> bool {
 fn fault(duties: &Duties) -> Option<String> {
     let all = duties.problems.as_ref().filter(|_| duties.departure.is_none())?;
     let lacks_peer = all.iter().any(|one| one.node.is_some());
-    let needs_person = |one: &&NodeProblem| match one.code() {
+    let needs_person = |one: &&kvs_client::NodeProblem| match one.code() {
         // Restarts and scaling cause the first two, and the others are a client's.
         // One team must not fail the health check of a cluster that all share.
         ProblemCode::Waiting
@@ -75,7 +73,7 @@ fn problem(effect: Effect, text: &str) -> NodeProblem {
     NodeProblem { effect, text: truncate(text, MAX_LENGTH), degrades: false, disk_fault: false }
 }
 
-/// Nodes of earlier releases report no reason, but their status has the usual ones.
+/// A node that is ready before it has caught up counts too.
 fn not_ready(status: &ClusterStatus, duties: &Duties) -> Option<String> {
     let waiting = status.waiting.as_ref().filter(|_| duties.departure.is_none());
     let waiting = waiting.map(|what| format!("it waits for {what}"));
@@ -86,22 +84,10 @@ fn not_ready(status: &ClusterStatus, duties: &Duties) -> Option<String> {
 
 /// Only members of the same site count.
 fn not_replicating(status: &ClusterStatus, duties: &Duties) -> Option<String> {
-    let listed = |all: &[NodeProblem], peer: &PeerStatus| {
-        let found =
-            all.iter().find(|one| one.node == Some(peer.id) && one.stops() != Stops::Nothing);
-        found.map(|one| one.cause.clone())
-    };
     let describe = |peer: &PeerStatus| {
-        if let Some(all) = &duties.problems {
-            return listed(all, peer);
-        }
-        // Nodes before 0.3 have no list.
-        let name = status.called(peer.id);
-        match (&peer.refusal, &peer.note) {
-            (Some(why), _) => Some(format!("it does not replicate with {name}: {why}")),
-            (None, Some(note)) => Some(format!("{name}: {note}")),
-            (None, None) => (!peer.reachable).then(|| format!("it cannot reach {name}")),
-        }
+        let mut all = duties.problems.iter().flatten();
+        let found = all.find(|one| one.node == Some(peer.id) && one.stops() != Stops::Nothing);
+        found.map(|one| one.cause.clone())
     };
     let members = status.other_members();
     let all: Vec<String> = members.filter(|peer| !peer.remote).filter_map(describe).collect();
@@ -120,17 +106,17 @@ mod tests {
         serde_json::from_value(base).unwrap()
     }
 
-    fn peer(name: &str, standing: &str, reachable: bool, refusal: Option<&str>) -> Value {
+    fn peer(name: &str, standing: &str) -> Value {
         json!({
             "id": Uuid::from_u128(name.bytes().map(u128::from).sum()), "name": name, "standing": standing,
-            "reachable": reachable, "refusal": refusal, "stream": "off", "versions_behind": 0,
+            "reachable": true, "stream": "off", "versions_behind": 0,
         })
     }
 
     #[test]
     fn only_own_problems_that_restarts_and_scaling_do_not_cause_degrade() {
         use Effect::{NotReplicating, Other};
-        let other: PeerStatus = with(peer("db-1", "joined", true, None), &json!({}));
+        let other: PeerStatus = with(peer("db-1", "joined"), &json!({}));
         let own = |code: &str, severity: &str| json!({ "code": code, "severity": severity, "cause": code, "next_step": "act" });
         let about_other = json!({ "node": other.id, "stops": "replication" });
         let away: Value = with(own("peer-unreachable", "warning"), &about_other);
@@ -192,22 +178,27 @@ mod tests {
             "held_age": 0, "horizon": 0, "dead_waiting": 0, "clock_ahead": 0, "peers": [],
         });
         let idle = json!({ "node": Uuid::nil(), "version": "1", "draining": false });
-        let peers = json!({ "peers": [
-            peer("db-1", "joined", false, None),
-            peer("db-2", "joined", true, Some("its clock is ahead")),
-            peer("db-3", "left", false, None),
-            peer("db-4", "joined", true, None),
+        let all = [("db-1", "joined"), ("db-2", "joined"), ("db-3", "left"), ("db-4", "joined")]
+            .map(|(name, standing)| peer(name, standing));
+        let about = |at: usize, cause: &str| {
+            json!({
+                "code": "peer-unreachable", "severity": "warning", "cause": cause, "next_step": "",
+                "node": all[at]["id"], "stops": "replication",
+            })
+        };
+        let peers = json!({ "peers": all });
+        let listed = json!({ "problems": [
+            about(0, "it cannot reach db-1"),
+            about(1, "it does not replicate with db-2: its clock is ahead"),
+            about(2, "it cannot reach db-3"),
         ] });
         let cut = "it cannot reach db-1; it does not replicate with db-2: its clock is ahead";
-        let mut noted = json!({ "peers": [peer("db-1", "joined", true, None)] });
-        noted["peers"][0]["note"] = json!("requests time out");
         let empty = json!({ "life": "unborn", "waiting": "a member" });
         let both = json!({ "not_ready": "it is draining", "unwritable": "the disk is full" });
         for (status, duties, expected) in [
             (&json!({}), &json!({}), None),
-            (&peers, &json!({}), Some((NotReplicating, cut))),
+            (&peers, &listed, Some((NotReplicating, cut))),
             (&peers, &json!({ "unwritable": "full" }), Some((RefusesWrites, "full"))),
-            (&noted, &json!({}), Some((NotReplicating, "db-1: requests time out"))),
             (&peers, &both, Some((NotServing, "it is draining"))),
             (&empty, &json!({}), Some((NotServing, "it waits for a member"))),
             (

@@ -179,8 +179,8 @@ fn manifests(cluster: &KvsCluster, site: &Site, file: &ClusterFile) -> [Value; 2
     // If the manifests are applied in the wrong place, they must not replace the Secret of a cluster there.
     let secret = format!("{}.{}", Names::of(cluster).identity_secret(), site.name);
     let mut own = cluster.spec.clone();
-    // Backups need credentials of their own, and each Kubernetes has its own issuer. `site.join` includes `join_only`,
-    // which earlier operators refuse. The new site has the same secrets, so its backups must be encrypted too.
+    // Backups need credentials of their own, and each Kubernetes has its own issuer. `site.join` includes `join_only`.
+    // The new site has the same secrets, so its backups must be encrypted too.
     own.config.0.retain(|name, _| {
         name == "backup_recipients" || !name.starts_with("backup_") && name != "join_only"
     });

@@ -144,9 +144,10 @@ fn members(
         let has_data = claim.is_some_and(|claim| claim.node.is_some());
         let has_left = has_data && claim.is_some_and(|claim| claim.decommissioned);
         let others = observed.claims.iter().filter(|(ordinal, _)| **ordinal != own);
+        let is_own = |member: &&MemberStatus| member.ordinal.unsigned_abs() == own;
         ObservedMember {
             node,
-            version: None,
+            version: reported.iter().find(is_own).and_then(|member| member.version.clone()),
             phase: if has_data { NodePhase::Serving } else { NodePhase::Uninitialized },
             draining: false,
             departure: has_left.then_some(Departure::Left),
@@ -154,7 +155,6 @@ fn members(
             peers: others.filter_map(|(ordinal, claim)| peer(*ordinal, claim)).collect(),
             secrets: vec![SECRET.to_owned()],
             rescue: claim.is_some_and(|claim| claim.rescue),
-            supports_join: true,
             uptime: None,
             sites: ObservedSites::default(),
         }

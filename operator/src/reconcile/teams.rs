@@ -62,7 +62,7 @@ async fn find<'a>(snapshot: &'a Snapshot, entries: &[Declared]) -> Result<Found<
         let Some(missing) = entries.iter().find(|it| !found.contains_key(&it.name)) else { break };
         let settings = match list(&node, missing.kind).await {
             // Such a node has none. Writing one fails, and removing it from the spec has to succeed.
-            Err(error) if error.is_auth_disabled() || error.is_not_relayed() => continue,
+            Err(error) if error.is_auth_disabled() => continue,
             settings => settings?,
         };
         for (name, setting) in settings {
@@ -101,10 +101,6 @@ async fn execute(node: &NodeApi<'_>, name: &str, step: TeamStep) -> Result<(), A
 }
 
 fn failure(error: &ApiError) -> ReadyCondition {
-    if error.is_not_relayed() {
-        let advice = "quotas need nodes of 0.4 or later; change spec.image or, without one, run `kubectl kvs adopt`";
-        return ReadyCondition::not_ready("Refused", advice);
-    }
     let reason = if error.problem().is_some() { "Refused" } else { "ClusterUnreachable" };
     ReadyCondition::not_ready(reason, error.to_string())
 }

@@ -7,13 +7,11 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::{ObjectMeta, Patch, PatchParams, PostParams};
 use kube::{Api, Client, Error, ResourceExt as _};
 use kvs_operator_core::build::hash;
-use kvs_operator_core::crd::{InheritedMetadata, KvsCluster, KvsUser, SecretMetadata};
+use kvs_operator_core::crd::{InheritedMetadata, KvsCluster, KvsUser};
 use kvs_operator_core::names::MANAGER;
 use kvs_operator_core::user::{SecretState as State, TOKEN_HASH, TOKEN_ID};
 use serde_json::{Value, json};
 use uuid::Uuid;
-
-use crate::objects;
 
 /// Key of the CA certificate, as in cert-manager's Secrets.
 const CA: &str = "ca.crt";
@@ -78,14 +76,6 @@ pub(super) async fn read(
     Ok(found.map_or(NONE, |found| token_secret(user, &found, endpoint)))
 }
 
-/// Reads the fields of the spec that the type `KvsUser` has no room for.
-async fn wanted_metadata(client: &Client, user: &KvsUser) -> Result<SecretMetadata, Error> {
-    let mut live = objects::find_live(client, user).await?.unwrap_or_default();
-    let token: Option<_> =
-        serde_json::from_value(live["spec"]["token"].take()).map_err(Error::SerdeError)?;
-    Ok(token.unwrap_or_default())
-}
-
 /// Gives the Secret the labels and annotations of the spec. This is apart from renewals, which must go on if a policy refuses it.
 pub(super) async fn update_metadata(
     client: &Client,
@@ -95,7 +85,10 @@ pub(super) async fn update_metadata(
     let Some(metadata) = secret.metadata.as_ref().filter(|_| secret.state == State::Intact) else {
         return Ok(());
     };
-    let Some(patch) = wanted_metadata(client, user).await?.patch(metadata) else { return Ok(()) };
+    let Some(patch) = user.spec.token.as_ref().and_then(|token| token.metadata_patch(metadata))
+    else {
+        return Ok(());
+    };
     let name = metadata.name.as_deref().unwrap_or_default();
     api(client, user).patch(name, &PatchParams::default(), &Patch::Merge(patch)).await.map(drop)
 }
@@ -154,16 +147,16 @@ pub(super) async fn write(
     endpoint: &ClusterEndpoint,
 ) -> Result<(), Error> {
     let Some(wanted) = &user.spec.token else { return Ok(()) };
-    let (dry_run, own) = (made.is_none(), wanted_metadata(client, user).await?);
+    let dry_run = made.is_none();
     let mut secret = object(user, &wanted.secret_name, made.unwrap_or_default(), endpoint)?;
     let Some(live) = &token_secret.metadata else {
-        own.add_to(&mut secret.metadata);
+        wanted.add_metadata(&mut secret.metadata);
         let params = PostParams { dry_run, ..PostParams::default() };
         return api(client, user).create(&params, &secret).await.map(drop);
     };
     // They take precedence over the inherited ones.
-    secret.labels_mut().retain(|name, _| !own.labels.contains_key(name));
-    secret.annotations_mut().retain(|name, _| !own.annotations.contains_key(name));
+    secret.labels_mut().retain(|name, _| !wanted.labels.contains_key(name));
+    secret.annotations_mut().retain(|name, _| !wanted.annotations.contains_key(name));
     secret.metadata.uid.clone_from(&live.uid);
     secret.metadata.resource_version.clone_from(&live.resource_version);
     let (params, patch) =

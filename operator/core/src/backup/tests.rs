@@ -20,7 +20,6 @@ fn member(node: Uuid, phase: NodePhase) -> ObservedMember {
         peers: BTreeMap::new(),
         secrets: Vec::new(),
         rescue: false,
-        supports_join: true,
         uptime: None,
         sites: ObservedSites::default(),
     }

@@ -67,9 +67,7 @@ impl ResourceBuilder<'_> {
             && stored.as_ref().is_some_and(|kept| has_fixed_user(&kept.pod));
         match stored.filter(|kept| stays(kept) && kept.hash != rendered.hash) {
             Some(kept) if adopted != Some(&rendered.hash) => {
-                // A difference in peer names alone is not worth a restart.
-                let newer = (!self.is_legacy(&kept)).then_some(rendered.hash);
-                ActiveTemplate { newer, template: kept }
+                ActiveTemplate { template: kept, newer: Some(rendered.hash) }
             }
             None if changes_user && adopted != Some(&rendered.hash) => {
                 let newer = Some(rendered.hash.clone());
@@ -86,11 +84,6 @@ impl ResourceBuilder<'_> {
         let (named, own) = (format!("{peers}."), format!("{peers}.{namespace}.svc:"));
         let mut seeds = kept.config.seeds().into_iter();
         seeds.all(|seed| !seed.starts_with(&named) || seed.starts_with(&own))
-    }
-
-    /// Whether a template differs from this operator's only in peer names.
-    fn is_legacy(&self, kept: &Template) -> bool {
-        self.legacy_config().is_ok_and(|config| self.template(config).hash == kept.hash)
     }
 
     /// Whether pods reload live settings. With templates of older operators, each setting requires a restart.

@@ -71,18 +71,6 @@ fn pod_defaults() -> Map<String, Value> {
 impl ResourceBuilder<'_> {
     /// The nodes' configuration file. The error lists everything that is invalid.
     pub fn config(&self) -> Result<Config, InvalidConfig> {
-        // Without a namespace, names resolve in the pod's own. Objects that a backup tool restores into
-        // another namespace must not connect to the original cluster, whose nodes would stop taking writes.
-        self.config_with(&self.names.peers())
-    }
-
-    /// The configuration of older operators, with the namespace in names. Pods keep it until another change
-    /// restarts them.
-    pub(super) fn legacy_config(&self) -> Result<Config, InvalidConfig> {
-        self.config_with(&format!("{}.{}.svc", self.names.peers(), self.names.namespace))
-    }
-
-    fn config_with(&self, peers: &str) -> Result<Config, InvalidConfig> {
         let asked = &self.cluster.spec.config.0;
         if let Some(name) = asked.keys().find(|name| NodeConfig::is_managed(name)) {
             return Err(InvalidConfig::Managed(name.clone()));
@@ -94,7 +82,7 @@ impl ResourceBuilder<'_> {
             settings.insert("backup_target".into(), json!(folder));
         }
         settings.extend(asked.clone());
-        settings.extend(self.managed_settings(peers));
+        settings.extend(self.managed_settings());
         read(&file(&settings))?;
         settings.retain(|name, _| !may_be_live(name));
         let text = file(&settings);
@@ -107,7 +95,10 @@ impl ResourceBuilder<'_> {
         self.object("v1", "ConfigMap", &config.name, fields)
     }
 
-    fn managed_settings(&self, peers: &str) -> Map<String, Value> {
+    fn managed_settings(&self) -> Map<String, Value> {
+        // Without a namespace, names resolve in the pod's own. Objects that a backup tool restores into
+        // another namespace must not connect to the original cluster, whose nodes would stop taking writes.
+        let peers = self.names.peers();
         let mut settings = json!({
             "bind_address": "0.0.0.0",
             "port": CLIENT_PORT,

@@ -308,14 +308,14 @@ fn only_openshift_assigns_the_user_of_pods() {
 }
 
 #[test]
-fn legacy_template_stays_unless_copied_to_another_namespace() {
+fn a_template_that_names_its_namespace_stays_unless_copied_to_another() {
     let (cluster, environment) = (cluster(json!({})), environment());
     let here = ResourceBuilder::new(&cluster, &environment);
-    let kept = here.template(here.legacy_config().unwrap());
+    let text = here.config().unwrap().text.replace("db-peers:", "db-peers.apps.svc:");
+    let kept = here.template(Config { text, name: "db-config-1".into() });
     assert_eq!(kept.config.seeds(), ["db-peers.apps.svc:8080"]);
     let rendered = here.template(here.config().unwrap());
-    let still = here.active_template(rendered, Some(kept.clone()));
-    assert_eq!(still, ActiveTemplate { template: kept.clone(), newer: None });
+    assert_eq!(here.active_template(rendered, Some(kept.clone())).template, kept);
     let mut copied = cluster.clone();
     copied.metadata.namespace = Some("staging".into());
     let there = ResourceBuilder::new(&copied, &environment);

@@ -12,7 +12,7 @@ use crate::status::time;
 use crate::unchanged::is_same_text;
 
 /// The reasons that waiting does not end. Flux and Helm take the condition `Stalled` for a failure.
-const REFUSALS: [&str; 8] = [
+const REFUSALS: [&str; 9] = [
     "Refused",
     "Held",
     "KeysTaken",
@@ -21,6 +21,7 @@ const REFUSALS: [&str; 8] = [
     "InvalidPrefix",
     "NamesCollide",
     "TooLarge",
+    "NodesTooOld",
 ];
 
 /// The further ones of `source: cluster`.
@@ -47,18 +48,8 @@ impl Deployed {
     }
 }
 
-/// Equals the previous status if nothing changed.
+/// Equals the previous status if nothing changed. `synced` is `None` if object and keys may differ.
 pub fn status(
-    map: &KvsConfigMap,
-    ready: &ReadyCondition,
-    copied: Option<Copied>,
-    now: UnixMillis,
-) -> KvsConfigMapStatus {
-    deployed_status(map, ready, copied.map(|copied| (copied, Deployed::default())), now)
-}
-
-/// The same with a deployment. `synced` is `None` if object and keys may differ.
-pub fn deployed_status(
     map: &KvsConfigMap,
     ready: &ReadyCondition,
     synced: Option<(Copied, Deployed)>,

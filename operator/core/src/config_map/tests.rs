@@ -3,7 +3,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::*;
-use crate::crd::{DeploymentStatus, KvsConfigMapStatus};
+use crate::crd::{DeploymentStatus, KvsConfigMapStatus, Site};
 use crate::status::time;
 
 const NOW: UnixMillis = UnixMillis(1_000_000);
@@ -288,7 +288,12 @@ fn a_prefix_without_keys_is_not_ready() {
 
 fn synced(mut map: KvsConfigMap) -> KvsConfigMap {
     let copied = Copied { keys: 1, changed: true };
-    map.status = Some(status(&map, &ReadyCondition::ready("InSync"), Some(copied), NOW));
+    map.status = Some(status(
+        &map,
+        &ReadyCondition::ready("InSync"),
+        Some((copied, Deployed::default())),
+        NOW,
+    ));
     map
 }
 
@@ -373,8 +378,9 @@ fn status_only_changes_with_the_content() {
     let (before, later) = (of.status.clone().unwrap(), UnixMillis(NOW.0 + 60_000));
     let ready = ReadyCondition::ready("InSync");
     let same = Copied { keys: 1, changed: false };
-    assert_eq!(status(&of, &ready, Some(same), later), before);
-    let changed = status(&of, &ready, Some(Copied { keys: 2, changed: true }), later);
+    assert_eq!(status(&of, &ready, Some((same, Deployed::default())), later), before);
+    let more = Copied { keys: 2, changed: true };
+    let changed = status(&of, &ready, Some((more, Deployed::default())), later);
     assert_eq!((changed.keys, changed.last_change), (Some(2), Some(time(later))));
     // The last content stays while a cluster is away.
     let away = status(&of, &ReadyCondition::not_ready("ClusterUnreachable", "no"), None, later);
@@ -388,7 +394,7 @@ fn only_the_owner_site_writes_keys() {
     let writes = |name: &str, owner: Option<&str>, values: &Values| {
         let site = Site { name: name.into(), join: name != "fra", ..Site::default() };
         let map = map(json!({ "source": "configMap", "ownerSite": owner }));
-        let changes = key_changes_at(Some(&site), &map, &data, values);
+        let changes = key_changes_beside(other_writer(Some(&site), &map, []), &map, &data, values);
         changes.map(|changes| changes.put.len()).map_err(|ready| ready.reason)
     };
     for (owner, writer, other) in [(None, "fra", "iad"), (Some("iad"), "iad", "fra")] {
@@ -410,13 +416,13 @@ fn of_two_owners_the_one_whose_keys_were_replaced_waits() {
     let deployment = Some(DeploymentStatus { id: "d-1".into(), ..DeploymentStatus::default() });
     let copied = Copied { keys: 1, changed: true };
     let synced = Some((copied, Deployed { deployment, not_atomic: None }));
-    map.status = Some(deployed_status(&map, &copied.ready(&map), synced, NOW));
+    map.status = Some(status(&map, &copied.ready(&map), synced, NOW));
     assert_eq!(waits(&map, "d-1", "iad", 0), None, "a former owner has left these keys");
     assert_eq!(waits(&map, "d-2", "fra", 0), None);
     let waiting = waits(&map, "d-2", "iad", 0).unwrap();
     assert!(!waiting.ready && waiting.message.starts_with("site iad also writes"), "{waiting:?}");
 
-    map.status = Some(deployed_status(&map, &waiting, None, NOW));
+    map.status = Some(status(&map, &waiting, None, NOW));
     assert_eq!(waits(&map, "d-2", "iad", 9), Some(waiting));
     assert_eq!(waits(&map, "d-2", "iad", 10), None, "the other site may have given way");
     map.metadata.generation = Some(3);
@@ -474,7 +480,7 @@ fn a_refused_source_is_stalled_and_not_delivered_but_keeps_its_last_deployment()
         {
             let deployment =
                 Some(DeploymentStatus { id: "d-1".to_owned(), awaited, ..Default::default() });
-            let status = deployed_status(
+            let status = status(
                 &of,
                 &copied.ready(&of),
                 Some((copied, Deployed { deployment, not_atomic: None })),
@@ -486,6 +492,7 @@ fn a_refused_source_is_stalled_and_not_delivered_but_keeps_its_last_deployment()
         for (reason, conditions) in [
             ("Refused", &["Stalled"][..]),
             ("Held", &["Stalled"]),
+            ("NodesTooOld", &["Stalled"]),
             ("ObjectAbsent", &[]),
             ("ClusterUnreachable", &[]),
         ] {
@@ -505,7 +512,7 @@ fn a_change_that_was_not_atomic_is_reported_until_the_next_one() {
         [(true, Some("too large".to_owned()), note), (false, None, note), (true, None, None)]
     {
         let copied = Copied { keys: 1, changed };
-        let status = deployed_status(
+        let status = status(
             &of,
             &copied.ready(&of),
             Some((copied, Deployed { deployment: None, not_atomic })),

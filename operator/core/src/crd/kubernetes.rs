@@ -4,8 +4,7 @@
 //! The schemas of Kubernetes' own types have no such rules, so they are added by path. Fields in long lists
 //! use `pattern`, which has no cost budget.
 
-use schemars::generate::SchemaSettings;
-use schemars::{JsonSchema, Schema};
+use schemars::Schema;
 use serde_json::{Map, Value, json};
 
 use super::site::ADDRESS;
@@ -291,14 +290,4 @@ pub(super) fn immutable(field: &str) -> String {
 pub(super) fn merge_by_type(schema: &mut Schema) {
     schema.insert("x-kubernetes-list-type".to_owned(), json!("map"));
     schema.insert("x-kubernetes-list-map-keys".to_owned(), json!(["type"]));
-}
-
-/// Adds the optional fields of `T`, for which a released type has no room.
-pub(super) fn with_fields_of<T: JsonSchema>(schema: &mut Schema) {
-    let settings = SchemaSettings::openapi3().with(|settings| settings.inline_subschemas = true);
-    let added = T::json_schema(&mut settings.into_generator());
-    let fields = added.get("properties").and_then(Value::as_object).cloned().unwrap_or_default();
-    if let Some(Value::Object(own)) = schema.get_mut("properties") {
-        own.extend(fields);
-    }
 }

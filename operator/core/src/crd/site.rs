@@ -25,8 +25,8 @@ pub(super) const ADDRESS: (&str, &str) = (
 /// A rule of the whole object. Without other sites, a change that added `spec.site` can be reverted.
 pub(super) const REMOVAL: (&str, &str) = (
     "has(self.spec.site) || !has(oldSelf.spec.site) || !has(oldSelf.status) || !has(oldSelf.status.otherSites)",
-    "spec.site cannot be removed while the store has other sites: remove those first, with `kvs site leave` or \
-     `kvs site forget`",
+    "spec.site cannot be removed while the store has other sites: remove those first, with `kvs cluster remove \
+     --site NAME`",
 );
 
 /// One site of a store.

@@ -4,14 +4,13 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::kubernetes::{merge_by_type, with_fields_of};
+use super::kubernetes::merge_by_type;
 use super::site::{Link, OtherSite};
 use super::teams::Declared;
 
 /// Observed state and current operation. It has no values that change continuously: those are metrics.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[schemars(transform = with_fields_of::<Summary>)]
 pub struct KvsClusterStatus {
     /// `Ready`, `Available`, `Progressing`, `Degraded`, `Converged`, `StorageReady`, `Paused`, `UpdateAvailable`,
     /// `Initialized`, `BackedUp`; and while they apply, `FoundedApart`, `StoreKept`, `RestoreSkipped`, `ReplacementSkipped`,
@@ -94,27 +93,22 @@ pub struct KvsClusterStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub plan: Vec<PlannedStep>,
-}
 
-/// Further fields of the status, which follow from its conditions.
-#[derive(Clone, Debug, Serialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct Summary {
     /// The conditions in one word: `Settled`, `Progressing`, `Degraded`, `Unlinked`, `Paused`, `Hibernated` or `Down`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) state: Option<String>,
+    pub state: Option<String>,
 
     /// The newest backup that a node has made, on request or on a schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) last_backup: Option<LastBackup>,
+    pub last_backup: Option<LastBackup>,
 }
 
-#[derive(Clone, Debug, Serialize, JsonSchema)]
-pub(crate) struct LastBackup {
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct LastBackup {
     /// Name of the backup, for `kvs backup restore`.
-    pub(crate) name: String,
+    pub name: String,
     /// Time of its snapshot.
-    pub(crate) time: Time,
+    pub time: Time,
 }
 
 /// A node as the operator last saw it.

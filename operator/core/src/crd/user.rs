@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::kubernetes::{
-    ANNOTATION_NAMES, LABEL_NAMES, LABEL_VALUE, immutable, merge_by_type, rules, with_fields_of,
+    ANNOTATION_NAMES, LABEL_NAMES, LABEL_VALUE, immutable, merge_by_type, rules,
 };
 use super::pods::RESERVED;
 use super::site::SITE_NAME;
@@ -178,7 +178,6 @@ pub struct ServiceAccountName {
 /// A token in a Secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[schemars(transform = with_fields_of::<SecretMetadata>)]
 pub struct UserToken {
     /// Name of the Secret, which must not exist yet. It gets the keys `token`, `url` with the address of the
     /// cluster, and `ca.crt` if the cluster's certificate has one. For `envFrom`, it has the same as `KVS_SECRET_TOKEN`,
@@ -197,11 +196,7 @@ pub struct UserToken {
         "spec.token.ttl must be 10m or more, in minutes, hours or days, as 90m, 24h or 7d",
     )])))]
     pub ttl: String,
-}
 
-/// Further fields of `spec.token`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct SecretMetadata {
     /// Labels of the Secret.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend(

@@ -292,7 +292,6 @@ impl<'a> Simulation<'a> {
             peers,
             secrets: Vec::new(),
             rescue: observed.claims.get(&ordinal).is_some_and(|claim| claim.rescue),
-            supports_join: true,
             uptime: None,
             sites: ObservedSites::default(),
         };

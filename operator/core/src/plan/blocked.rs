@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use kvs_types::release::OLDEST;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -33,8 +34,8 @@ pub enum BlockedReason {
     DiskUnexamined(Ordinal),
     /// The node on this disk has left, and there is no member for it to join.
     NoMemberServes(Ordinal),
-    /// A disk has another store, and nodes of an earlier release would erase theirs for it.
-    OldImage(Ordinal),
+    /// This node has this version, which the operator does not support.
+    NodesTooOld(Ordinal, String),
     /// An unused disk may have data that the members never had.
     ForeignDisk(Ordinal),
     /// A node reaches nodes whose store was founded apart from its own.
@@ -99,7 +100,7 @@ impl BlockedReason {
             Self::RotationRefused => "RotationRefused",
             Self::DiskUnexamined(_) => "DiskUnexamined",
             Self::NoMemberServes(_) => "NoMemberServes",
-            Self::OldImage(_) => "OldImage",
+            Self::NodesTooOld(..) => "NodesTooOld",
             Self::ForeignDisk(_) => "ForeignDisk",
             Self::OtherStore(_) => "OtherStore",
             Self::InvalidConfig(_) => "ConfigurationRefused",
@@ -159,7 +160,7 @@ impl BlockedReason {
                 | Self::NodeLeft(_)
                 | Self::SiteLeft
                 | Self::RotationRefused
-                | Self::OldImage(_)
+                | Self::NodesTooOld(..)
                 | Self::ForeignDisk(_)
                 | Self::InvalidConfig(_)
                 | Self::Fenced(_)
@@ -218,10 +219,10 @@ impl fmt::Display for BlockedReason {
             Self::NoMemberServes(at) => {
                 write!(f, "node {at} has left the cluster, and joins again only once a member serves")
             }
-            Self::OldImage(at) => write!(
+            Self::NodesTooOld(at, version) => write!(
                 f,
-                "disk {at} has the data of an earlier store, for which nodes of this release would erase the current \
-                 one: update the image, or delete the claim"
+                "node {at} runs {version}, and this operator needs {OLDEST} or later: set spec.image of the KvsCluster \
+                 to each later release in turn until all nodes run {OLDEST}, or upgrade them with the operator of {OLDEST}"
             ),
             Self::ForeignDisk(at) => write!(
                 f,

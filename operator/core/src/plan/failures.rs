@@ -1,16 +1,19 @@
 //! Failures that a user must learn of although the plan has no step that they block.
 
 use super::step::Step;
-use super::{BlockedReason, ClusterView, RejectedSteps, StageResult, disks, replicas, store};
+use super::{
+    BlockedReason, ClusterView, RejectedSteps, StageResult, disks, replicas, store, too_old,
+};
 use crate::crd::Mode;
 use crate::desired::DesiredState;
 use crate::observed::{ClusterFileState, ObservedState};
 
-/// Deleted disks that are still in use and, since a paused cluster has no plan, what keeps its nodes from starting.
+/// Deleted disks that are still in use and, since a paused cluster has no plan, what keeps its nodes from starting
+/// and whether they are too old.
 pub fn failures(desired: &DesiredState, observed: &ObservedState) -> Vec<BlockedReason> {
     let mut failures = Vec::new();
     if desired.mode == Mode::Paused {
-        failures.extend(while_paused(desired, observed));
+        failures.extend(while_paused(desired, observed).or_else(|| too_old(observed)));
     }
     let rejected = RejectedSteps::default();
     let view = ClusterView::new(desired, observed, &rejected);

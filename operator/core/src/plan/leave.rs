@@ -42,8 +42,8 @@ fn is_unrecorded(view: &ClusterView<'_>) -> bool {
     left == Some(Departure::Left) && last >= view.desired.replicas && !noted
 }
 
-/// Whether the departure of a node is a person's decision, which the operator does not undo: `kvs site leave` removes
-/// the nodes one by one. The operator's own departures are of drained nodes, or beyond `spec.replicas`. It records
+/// Whether the departure of a node is a person's decision, which the operator does not undo: `kvs cluster remove --site`
+/// removes the nodes one by one. The operator's own departures are of drained nodes, or beyond `spec.replicas`. It records
 /// only those on the claims, so the disks of the others are never deleted.
 pub(super) fn stays_out(view: &ClusterView<'_>, ordinal: Ordinal, member: &ObservedMember) -> bool {
     let is_recorded = view.observed.claims.get(&ordinal).is_some_and(|claim| claim.decommissioned);
@@ -73,12 +73,12 @@ pub(super) fn cancel_leave(view: &ClusterView<'_>) -> StageResult {
 }
 
 /// Asks the nodes that have left but are wanted again to join as new nodes, once a member serves. The lowest
-/// goes first. A node of an earlier release does that when it is restarted.
+/// goes first.
 pub(super) fn rejoin(view: &ClusterView<'_>) -> StageResult {
     let wanted = view.desired.replicas.min(view.pods);
     let next = departed(view, Departure::Left)
         .find(|(at, member, _)| *at < wanted && !stays_out(view, *at, member));
-    let Some((ordinal, member, pod)) = next.filter(|_| view.desired.mode == Mode::Running) else {
+    let Some((ordinal, member, _)) = next.filter(|_| view.desired.mode == Mode::Running) else {
         return StageResult::Done;
     };
     let (kind, join) = (OperationKind::ScaleUp, Step::RejoinNode { ordinal, node: member.node });
@@ -89,7 +89,7 @@ pub(super) fn rejoin(view: &ClusterView<'_>) -> StageResult {
             BlockedReason::NoMemberServes(ordinal),
         );
     }
-    StageResult::Step(kind, if member.supports_join { join } else { evict_pod(ordinal, pod) })
+    StageResult::Step(kind, join)
 }
 
 /// The nodes with this departure whose pods are not terminating.

@@ -2,7 +2,9 @@
 //! decided here.
 
 use super::step::{DesiredStatefulSet, OperationKind};
-use super::{BlockedReason, ClusterView, StageResult, disks, leave, restore, rollout, store};
+use super::{
+    BlockedReason, ClusterView, StageResult, disks, leave, releases, restore, rollout, store,
+};
 use crate::crd::Mode;
 use crate::observed::{
     ObservedClaim, ObservedPod, ObservedStatefulSet, Ordinal, Readiness, StoreState,
@@ -16,6 +18,7 @@ pub(super) fn desired(
     if set.is_some_and(|set| set.deleting) {
         return Err(BlockedReason::StatefulSetPending);
     }
+    releases::check_template(view)?;
     let replicas = replicas(view);
     let wanted = DesiredStatefulSet {
         replicas,
@@ -47,7 +50,8 @@ fn replicas(view: &ClusterView<'_>) -> u32 {
     }
     let population = required_pods(view);
     if view.desired.replicas >= population || view.pods < population {
-        let missing = view.pods..view.desired.replicas.max(population);
+        let wanted = view.desired.replicas.max(population);
+        let missing = view.pods..if view.too_old.is_some() { population } else { wanted };
         return blocked_pod(view)
             .map_or(missing.end, |(ordinal, _)| ordinal.clamp(missing.start, missing.end));
     }
@@ -68,8 +72,7 @@ fn blocked_pod(view: &ClusterView<'_>) -> Option<(Ordinal, BlockedReason)> {
     claims.find_map(|(ordinal, claim)| Some((*ordinal, check_disk(view, *ordinal, claim).err()?)))
 }
 
-/// Checks that a new pod may use its disk. With the image of an earlier release, a node that has left serves its
-/// old data if it reaches no member, and makes the members of another store erase theirs.
+/// Checks that a new pod may use its disk. A node that has left can only join a member that serves.
 fn check_disk(
     view: &ClusterView<'_>,
     ordinal: Ordinal,
@@ -80,19 +83,11 @@ fn check_disk(
     }
     // A member above it needs its pod in any case.
     let is_optional = ordinal >= required_pods(view).max(1);
-    let Some(node) = claim.node.filter(|_| claim.decommissioned && is_optional) else {
-        return Ok(());
-    };
-    if view.ready_members().next().is_none() {
+    let has_left = claim.node.is_some() && claim.decommissioned;
+    if has_left && is_optional && view.ready_members().next().is_none() {
         return Err(BlockedReason::NoMemberServes(ordinal));
     }
-    if view.observed.is_of_this_store(node)
-        || view.ready_members().all(|member| member.supports_join)
-    {
-        Ok(())
-    } else {
-        Err(BlockedReason::OldImage(ordinal))
-    }
+    Ok(())
 }
 
 /// Why hibernation has to wait. Without pods, Kubernetes considers a rollout finished, and all pods would

@@ -6,6 +6,7 @@ mod disks;
 mod fence;
 mod initialize;
 mod rejected;
+mod releases;
 mod restore;
 mod rollout;
 mod rotation;
@@ -49,6 +50,7 @@ fn desired(replicas: u32) -> DesiredState {
         rotation: 0,
         backup: None,
         template_hash: "t".into(),
+        pins_image: false,
     }
 }
 
@@ -136,7 +138,6 @@ fn member(ordinal: Ordinal, replicas: u32) -> ObservedMember {
         peers: others.map(|other| (node(other), peer(other))).collect(),
         secrets: Vec::new(),
         rescue: false,
-        supports_join: true,
         uptime: None,
         sites: ObservedSites::default(),
     }

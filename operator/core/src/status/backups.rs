@@ -107,7 +107,7 @@ mod tests {
             assert_eq!((found.reason.as_str(), found.message.as_str()), (reason, message));
             let last = json!({ "name": NEW, "time": "2027-01-05T03:00:00Z" });
             assert_eq!(
-                with_summary(&status)["lastBackup"],
+                json!(with_summary(status.clone()).last_backup),
                 json!(message.ends_with(NEW).then_some(last))
             );
             cluster.status = Some(status);

@@ -12,7 +12,7 @@ use super::{StatusInput, all_in_sync, links, problems, ready, since, time};
 use crate::crd::{KvsCluster, KvsClusterStatus, MemberState, MemberStatus, Mode};
 use crate::notice::Notice;
 use crate::observed::{Effect, ObservedPod, StoreState};
-use crate::plan::{BlockedReason, BlockedStep};
+use crate::plan::{BlockedReason, BlockedStep, too_old};
 use crate::unchanged::is_same_text;
 
 /// Kubernetes retries to create a refused pod, since a quota may count the previous one for a moment.
@@ -322,8 +322,10 @@ pub(super) fn progressing(input: &StatusInput<'_>) -> ConditionDraft {
 fn update(input: &StatusInput<'_>) -> ConditionDraft {
     match input.newer {
         Some(newer) => {
+            let when =
+                too_old(input.observed).map_or("", |_| "once the nodes are no longer too old, ");
             let message = format!(
-                "this operator has a newer pod template; `kubectl kvs adopt` restarts the pods one by one with \
+                "this operator has a newer pod template; {when}`kubectl kvs adopt` restarts the pods one by one with \
                  template {newer}"
             );
             draft("UpdateAvailable", True, "NewerTemplate", message)

@@ -1,23 +1,13 @@
 //! The fields of the status that `kubectl get` shows in place of the conditions.
 
-use serde::Serialize;
-use serde_json::{Value, json};
-
 use super::{backups, is_unlinked, time};
-use crate::crd::{KvsClusterStatus, LastBackup, Summary};
+use crate::crd::{KvsClusterStatus, LastBackup};
 
-/// The status as it is written.
-pub fn with_summary(status: &KvsClusterStatus) -> Value {
-    #[derive(Serialize)]
-    struct Whole<'a> {
-        #[serde(flatten)]
-        status: &'a KvsClusterStatus,
-        #[serde(flatten)]
-        summary: Summary,
-    }
-    let last_backup = backups::last(status)
+/// Sets the fields that follow from the conditions, once those are complete.
+pub fn with_summary(status: KvsClusterStatus) -> KvsClusterStatus {
+    let last_backup = backups::last(&status)
         .map(|(at, name)| LastBackup { name: name.to_owned(), time: time(at) });
-    json!(Whole { status, summary: Summary { state: Some(state(status).to_owned()), last_backup } })
+    KvsClusterStatus { state: Some(state(&status).to_owned()), last_backup, ..status }
 }
 
 /// The conditions in one word.

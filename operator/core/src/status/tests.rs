@@ -130,7 +130,6 @@ fn node(ordinal: u32, departure: Option<Departure>, with: &[u32]) -> ObservedMem
         peers: with.iter().map(|other| (id(*other), peer.clone())).collect(),
         secrets: Vec::new(),
         rescue: false,
-        supports_join: true,
         uptime: None,
         sites: ObservedSites::default(),
     }

@@ -6,22 +6,22 @@ use std::collections::BTreeMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Map, Value, json};
 
-use crate::crd::SecretMetadata;
+use crate::crd::UserToken;
 
 /// Annotation of a Secret: the names of the labels and of the annotations that are from the spec.
 const NAMES: &str = "kvs.kalzu.dev/token-metadata";
 
-impl SecretMetadata {
-    /// Adds them to a new Secret.
-    pub fn add_to(&self, secret: &mut ObjectMeta) {
-        let Self { labels, annotations } = self.with_names();
+impl UserToken {
+    /// Adds the labels and annotations to a new Secret.
+    pub fn add_metadata(&self, secret: &mut ObjectMeta) {
+        let (labels, annotations) = (self.labels.clone(), self.annotations_with_names());
         secret.labels.get_or_insert_default().extend(labels);
         secret.annotations.get_or_insert_default().extend(annotations);
     }
 
     /// A merge patch for this version of a Secret, unless it has them already.
-    pub fn patch(&self, secret: &ObjectMeta) -> Option<Value> {
-        let Self { labels, annotations } = self.with_names();
+    pub fn metadata_patch(&self, secret: &ObjectMeta) -> Option<Value> {
+        let (labels, annotations) = (self.labels.clone(), self.annotations_with_names());
         let names = secret.annotations.as_ref().and_then(|all| all.get(NAMES));
         let [old_labels, mut old_annotations]: [Vec<String>; 2] =
             names.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
@@ -35,11 +35,11 @@ impl SecretMetadata {
         })
     }
 
-    fn with_names(&self) -> Self {
-        let mut all = self.clone();
-        if all != Self::default() {
+    fn annotations_with_names(&self) -> BTreeMap<String, String> {
+        let mut all = self.annotations.clone();
+        if !self.labels.is_empty() || !all.is_empty() {
             let names = [&self.labels, &self.annotations].map(|of| of.keys().collect::<Vec<_>>());
-            all.annotations.insert(NAMES.to_owned(), json!(names).to_string());
+            all.insert(NAMES.to_owned(), json!(names).to_string());
         }
         all
     }
@@ -62,13 +62,16 @@ mod tests {
 
     #[test]
     fn only_what_the_spec_has_or_had_is_changed() {
-        let wanted = |fields: Value| serde_json::from_value::<SecretMetadata>(fields).unwrap();
+        let wanted = |mut fields: Value| {
+            fields["secretName"] = json!("cart");
+            serde_json::from_value::<UserToken>(fields).unwrap()
+        };
         let first = wanted(json!({ "labels": { "team": "a" }, "annotations": { "copy": "yes" } }));
         let labels = Some([("other".to_owned(), "1".to_owned())].into());
         let mut secret = ObjectMeta { labels, ..ObjectMeta::default() };
-        assert_eq!(SecretMetadata::default().patch(&secret), None);
-        first.add_to(&mut secret);
-        assert_eq!(first.patch(&secret), None);
+        assert_eq!(wanted(json!({})).metadata_patch(&secret), None);
+        first.add_metadata(&mut secret);
+        assert_eq!(first.metadata_patch(&secret), None);
         for (spec, labels, names) in [
             (
                 json!({ "labels": { "team": "b" } }),
@@ -77,7 +80,7 @@ mod tests {
             ),
             (json!({}), json!({ "team": null }), None),
         ] {
-            let patch = &wanted(spec).patch(&secret).unwrap()["metadata"];
+            let patch = &wanted(spec).metadata_patch(&secret).unwrap()["metadata"];
             assert_eq!(patch["labels"], labels);
             assert_eq!(patch["annotations"], json!({ "copy": null, NAMES: names }));
         }

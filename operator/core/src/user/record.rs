@@ -21,7 +21,7 @@ pub struct Claim {
     pub owns: bool,
 }
 
-/// Operators before 0.4 read and write only the last three, so those accompany the claims.
+/// A store from before 0.4 has only the last three. They accompany the claims, and the operator of 0.5 expects them.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Record {
     Claim(Claim),

@@ -270,7 +270,6 @@ fn one_node() -> ObservedState {
         peers: [].into(),
         secrets: Vec::new(),
         rescue: false,
-        supports_join: true,
         uptime: None,
         sites: ObservedSites::default(),
     };

@@ -125,7 +125,7 @@ pub(crate) fn follow_advice(world: &mut World) -> bool {
         "FoundedApart" => give_way(world),
         "NodeLeft" => world.pods.values_mut().for_each(|pod| pod.asked_to_join = true),
         "StoreKept" => merge_kept(world),
-        "ForeignDisk" | "RescueFile" | "OldImage" => delete_unused(world),
+        "ForeignDisk" | "RescueFile" => delete_unused(world),
         _ => return false,
     }
     true
@@ -153,7 +153,7 @@ fn give_way(world: &mut World) {
     }
 }
 
-/// `kvs cluster kept --merge` and `--delete` on all members.
+/// `kvs cluster merge` and `kvs cluster kept --delete` on all members.
 fn merge_kept(world: &mut World) {
     for (_, claim) in world.running() {
         let disk = world.disks.get_mut(&claim).unwrap();

@@ -81,8 +81,9 @@ impl World {
             pass_on(&mut one, &mut other);
         } else if self.take_in(&mut one, &mut other) {
             pass_on(&mut one, &mut other);
-            let all: BTreeSet<u32> = one.data.union(&other.data).copied().collect();
-            (one.data, other.data) = (all.clone(), all);
+            let unshared = Vec::from_iter(one.data.symmetric_difference(&other.data).copied());
+            one.data.extend(&unshared);
+            other.data.extend(unshared);
             one.synced_until.insert(other.node, self.now);
             other.synced_until.insert(one.node, self.now);
             self.met(a, other.node);
@@ -128,7 +129,7 @@ impl World {
         let Some(pod) = self.pods.get(&ordinal).cloned() else { return };
         let Some(claim) = pod.runs.clone() else { return };
         let others: Vec<Uuid> = self.reachable(ordinal);
-        let mut disk = self.disks[&claim].clone();
+        let disk = &self.disks[&claim];
         let counted = others.iter().filter(|node| disk.counts(**node));
         let met = counted.clone().all(|node| pod.met.contains(node) || self.is_node_full(*node));
         let caught_up = pod.caught_up || (disk.is_member() && met);
@@ -136,12 +137,13 @@ impl World {
             let synced_until =
                 |node: &Uuid| disk.synced_until.get(node).is_some_and(|at| *at > since);
             if counted.clone().count() > 0 && counted.clone().all(synced_until) {
+                let disk = self.disks.get_mut(&claim).unwrap();
                 disk.left = true;
                 disk.members.insert(disk.node, (disk.name.clone(), Membership::Left));
-                self.say(format!("node {} left", disk.node.as_u128()));
+                let node = disk.node.as_u128();
+                self.say(format!("node {node} left"));
             }
         }
-        self.disks.insert(claim, disk);
         self.pods.get_mut(&ordinal).unwrap().caught_up = caught_up;
     }
 
@@ -215,26 +217,23 @@ impl World {
                 let peer = ObservedPeer::new(other.name.clone(), Membership::NonMember);
                 (other.node, ObservedPeer { reachable: true, founded_apart: true, ..peer })
             });
-        // A node of an earlier release does not report a departure from before its start.
-        let departs = pod.leaving_since.is_some() || disk.left && !self.earlier_release;
+        let departs = pod.leaving_since.is_some() || disk.left;
         let leaving = departs.then_some(Departure::Leaving);
         ObservedMember {
             node: disk.node,
-            version: None,
+            version: (self.old_revision.as_ref() == Some(&pod.revision)).then(|| "0.4.0".into()),
             phase: match (disk.is_born(), pod.caught_up) {
                 (false, _) => NodePhase::Uninitialized,
-                _ if disk.left && leaving.is_none() => NodePhase::Uninitialized,
                 (true, false) => NodePhase::Bootstrapping,
                 (true, true) => NodePhase::Serving,
             },
             draining: pod.draining,
             departure: leaving.map(|leaving| if disk.left { Departure::Left } else { leaving }),
             now: UnixMillis(self.now),
-            uptime: (!self.earlier_release).then(|| Duration::from_millis(self.now - pod.started)),
+            uptime: Some(Duration::from_millis(self.now - pod.started)),
             peers: others.map(peer).chain(apart).chain(self.remote_peers(disk)).collect(),
             secrets: pod.secrets.clone(),
             rescue: !disk.kept.is_empty(),
-            supports_join: !self.earlier_release,
             sites: self.sites(disk),
         }
     }

@@ -293,9 +293,7 @@ fn carry_out(world: &mut World, step: &Step, disturbed: bool) {
             }
         }
         Step::RejoinNode { ordinal, node } => {
-            if world.earlier_release {
-                world.violation(format!("{ordinal} gets an order that it does not know"));
-            } else if runs(world, *ordinal, *node) {
+            if runs(world, *ordinal, *node) {
                 world.pods.get_mut(ordinal).unwrap().asked_to_join = true;
             }
         }

@@ -12,18 +12,15 @@ use crate::world::World;
 
 pub(crate) type Checked = Result<(), String>;
 
-/// Runs a scenario on a cluster of three with data, for nodes of this and of earlier releases. Afterwards, the
-/// cluster must settle if a user follows the advice in its status.
+/// Runs a scenario on a cluster of three with data. Afterwards, the cluster must settle if a user follows the advice
+/// in its status.
 fn run(name: &str, scenario: fn(&mut World) -> Checked) {
     each_seed(name, 2, |seed| {
-        [false, true].into_iter().try_fold(String::new(), |_, earlier_release| {
-            let mut world = World::new(seed, desired());
-            world.earlier_release = earlier_release;
-            pass_time(&mut world);
-            let result = serves(&world, 3).and_then(|()| scenario(&mut world));
-            let result = result.and_then(|()| calm(&mut world));
-            outcome(&world, result)
-        })
+        let mut world = World::new(seed, desired());
+        pass_time(&mut world);
+        let result = serves(&world, 3).and_then(|()| scenario(&mut world));
+        let result = result.and_then(|()| calm(&mut world));
+        outcome(&world, result)
     });
 }
 
@@ -75,10 +72,26 @@ fn nodes_that_left_do_not_start_while_no_member_serves() {
         world.stranded.insert(0);
         terminate(world, 0);
         scale(world, 3);
-        // With an earlier release, they would serve their old data.
         check(world.pods.len() == 1, "only the member has a pod")?;
         let waits = reported(world).plan.into_iter().filter_map(|step| step.waits_for);
         check(waits.collect::<String>().contains("node 1 has left"), "the status says why")
+    });
+}
+
+#[test]
+fn nodes_that_are_too_old_stay_until_another_image_has_upgraded_them() {
+    run("too-old", |world| {
+        world.old_revision = Some(world.desired.template_hash.clone());
+        world.desired.retain = Retain::DeleteOnScaleDown;
+        world.desired.template_hash = "next".into();
+        scale(world, 1);
+        serves(world, 3)?;
+        check(world.pods.values().all(|pod| pod.revision != "next"), "no pod was restarted")?;
+        is_degraded(world, "NodesTooOld", "set spec.image")?;
+        world.desired.pins_image = true;
+        pass_time(world);
+        serves(world, 1)?;
+        check(degraded(&reported(world)).is_none(), "the cluster is healthy")
     });
 }
 
@@ -108,9 +121,6 @@ fn retired_disks_do_not_replace_a_newer_store() {
         follow_advice(world);
         pass_time(world);
         scale(world, 3);
-        if world.earlier_release {
-            return is_degraded(world, "OldImage", "update the image");
-        }
         serves(world, 3)?;
         is_degraded(world, "StoreKept", "db-1, db-2")
     });

@@ -11,12 +11,11 @@ impl World {
         &self.disks[self.pods[&ordinal].runs.as_ref().unwrap()]
     }
 
-    /// Founds a store on request. A node of an earlier release does that only if it reaches no other node.
+    /// Founds a store on request.
     pub(crate) fn found(&mut self, ordinal: Ordinal) {
         let Some(claim) = self.pods[&ordinal].runs.clone() else { return };
         let reaches_data = self.running().iter().any(|(_, other)| self.disks[other].is_member());
-        let refuses = self.earlier_release && !self.reachable(ordinal).is_empty();
-        if self.disks[&claim].is_born() || reaches_data || refuses {
+        if self.disks[&claim].is_born() || reaches_data {
             return;
         }
         self.founds_beside("a node that was told to");
@@ -43,25 +42,15 @@ impl World {
         }
     }
 
-    /// A node that has left starts over if it was asked to and reaches a member that serves; one of an earlier
-    /// release if it was restarted and reaches any member.
+    /// A node that has left starts over if it was asked to and reaches a member that serves.
     pub(crate) fn rejoin(&mut self, ordinal: Ordinal, reached: Ordinal) {
         let (pod, other) = (&self.pods[&ordinal], &self.pods[&reached]);
-        let is_due = if self.earlier_release {
-            pod.leaving_since.is_none()
-        } else {
-            pod.asked_to_join && other.caught_up
-        };
+        let is_due = pod.asked_to_join && other.caught_up;
         let (disk, member) = (self.disk_at(ordinal), self.disk_at(reached));
         if !(is_due && disk.left && member.is_member()) {
             return;
         }
         let is_apart = disk.is_apart_from(member);
-        if is_apart && self.earlier_release {
-            self.violation(format!(
-                "{reached} erases its store for that of {ordinal}, which has left"
-            ));
-        }
         self.start_over(ordinal, is_apart);
     }
 
@@ -83,7 +72,7 @@ impl World {
         if keeps_store {
             kept.extend(data);
         }
-        let disk = Disk { kept, started_over: !self.earlier_release, ..self.new_disk(ordinal) };
+        let disk = Disk { kept, started_over: true, ..self.new_disk(ordinal) };
         self.say(format!("{ordinal} starts over as node {}", disk.node.as_u128()));
         let pod = self.pods.get_mut(&ordinal).unwrap();
         (pod.draining, pod.leaving_since, pod.caught_up, pod.asked_to_join) =

@@ -42,6 +42,7 @@ pub(crate) fn desired() -> DesiredState {
         rotation: 0,
         backup: None,
         template_hash: "t0".into(),
+        pins_image: false,
     }
 }
 
@@ -338,9 +339,7 @@ fn held_somewhere(world: &World, write: u32) -> bool {
 }
 
 fn trial(seed: u64, chaos: bool, actions: UserActions) -> Result<String, String> {
-    let mut world = World::new(seed, desired());
-    world.earlier_release = seed.is_multiple_of(4) && actions != UserActions::OnLosses;
-    come_to_rest(world, chaos, actions)
+    come_to_rest(World::new(seed, desired()), chaos, actions)
 }
 
 /// The same for a cluster that starts from a backup.

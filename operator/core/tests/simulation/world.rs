@@ -49,8 +49,8 @@ pub(crate) struct World {
     pub(crate) fenced: BTreeSet<Ordinal>,
     /// In the live `ConfigMap`.
     pub(crate) store: StoreState,
-    /// Whether nodes are of a release that does not know the order to join.
-    pub(crate) earlier_release: bool,
+    /// The revision of pods whose nodes are too old.
+    pub(crate) old_revision: Option<String>,
     /// Whether the disks of all members were lost, and no user has accepted that.
     pub(crate) is_lost: bool,
     /// Ordinals whose disk is on a lost machine: their pods cannot be scheduled.
@@ -158,7 +158,7 @@ impl World {
             deleted: BTreeSet::new(),
             fenced: BTreeSet::new(),
             store: StoreState::Unknown,
-            earlier_release: false,
+            old_revision: None,
             is_lost: false,
             stranded: BTreeSet::new(),
             scheduled: BTreeSet::new(),
