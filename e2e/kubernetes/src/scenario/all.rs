@@ -562,8 +562,8 @@ pub(super) static ALL: &[Scenario] = &[
     },
     Scenario {
         name: "install",
-        criteria: "install.yaml and the operator's chart of every release are upgraded, moved to Helm and removed with \
-                   the documented commands, with Helm 3 and 4 and as Argo CD does: no second set of roles is left",
+        criteria: "install.yaml and the operator's chart of the last release are upgraded, moved to Helm and removed \
+                   with the documented commands, with Helm 3 and 4 and as Argo CD does: no second set of roles is left",
         gate: false,
         requires: &[Requirement::Helm, Requirement::OtherVersions],
         run: |_testbed, _namespace| Box::pin(scripts::run("install-test")),

@@ -99,7 +99,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     cluster.wait_until_settled(3, WITHIN).await?;
     cluster.wait_for_condition("StoreKept", "True", "db-1, db-2", WITHIN).await?;
     has_warning(&cluster, "StoreKept").await?;
-    cluster.kvs_in("db-1", &["cluster", "kept", "--merge"]).await?;
+    cluster.kvs_in("db-1", &["cluster", "merge"]).await?;
     for (key, value) in [("app/one", "2"), ("app/two", "1")] {
         all_nodes_have(&cluster, &agent, key, value).await?;
     }

@@ -161,7 +161,7 @@ async fn forget(fra: &Cluster, iad: &Cluster) -> Outcome {
     say("forgetting a site");
     set_mode(iad, "Hibernated", 0).await?;
     fra.wait_for_condition("Linked", "False", "LinkDown", WITHIN).await?;
-    let forget = async || fra.kvs(&["site", "forget", "iad", "--yes"]).await.map(Some);
+    let forget = async || fra.kvs(&["cluster", "remove", "--site", "iad", "--yes"]).await.map(Some);
     until("the site is forgotten", WITHIN, forget).await?;
     set_mode(iad, "Running", REPLICAS).await?;
     let (refusal, _) = iad.wait_for_condition("Linked", "False", "removed", WITHIN).await?;

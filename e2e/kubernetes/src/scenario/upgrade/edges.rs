@@ -13,7 +13,6 @@ const INVITATION: &str = "kiosk-hub";
 
 pub(super) struct Edges<'a> {
     fra: &'a Cluster,
-    iad: &'a Cluster,
     /// Runs at `fra`, because only pods of that namespace may read from the chart's edges.
     agent: &'a Agent,
     pub(super) kiosk: Cluster,
@@ -26,19 +25,14 @@ impl<'a> Edges<'a> {
         charts: &str,
     ) -> Result<Self, Failure> {
         let kiosk = Cluster::new(&iad.testbed, &iad.namespace, "kiosk");
-        let edges = Self { fra, iad, agent, kiosk };
-        edges.invite().await?;
+        let edges = Self { fra, agent, kiosk };
+        chart::invite(fra, PULL).await?;
+        chart::store_invitation(iad, INVITATION, &format!("kiosk --push sales {PULL}")).await?;
         edges.kiosk.make(json!({ "replicas": 1, "hub": { "secretName": INVITATION } })).await?;
         edges.install_chart(charts).await?;
         edges.kiosk.wait_until_settled(1, WITHIN).await?;
         expect_image(&edges.kiosk.pods().await?, &image(&iad.testbed, charts, "kvs"))?;
         Ok(edges)
-    }
-
-    /// Stores new invitations for all edges.
-    pub(super) async fn invite(&self) -> Result<(), Failure> {
-        chart::invite(self.fra, PULL).await?;
-        chart::store_invitation(self.iad, INVITATION, &format!("kiosk --push sales {PULL}")).await
     }
 
     /// Moves the chart's edges to the release of these charts. They keep their stores.

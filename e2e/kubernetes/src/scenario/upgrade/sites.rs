@@ -150,8 +150,6 @@ impl Store<'_> {
 
     async fn return_to(&mut self, old: &str) -> Result<(), Failure> {
         let (fra, iad) = (self.fra.cluster, self.iad.cluster);
-        // The manual requires current invitations before edges return.
-        self.edges.invite().await?;
         let released = iad.testbed.released_image("kvs");
         rolling::change(&self.edges.kiosk, json!({ "image": released })).await?;
         expect_image(&self.edges.kiosk.pods().await?, &released)?;
