@@ -128,8 +128,6 @@ enum Command {
     Site(site::Sites),
     Edge(edge::Edges),
     Clock(offline::Clock),
-    #[command(hide = true)]
-    ResetIdentity(offline::ResetIdentity),
     // It is for demonstrations, and its name is one letter away from `conflicts`.
     #[command(hide = true)]
     Conflict(planted_conflict::Conflict),
@@ -227,7 +225,6 @@ impl Command {
             Self::Site(site) => site.run_blocking(&environment),
             Self::Edge(edge) => edge.run(environment),
             Self::Clock(clock) => clock.run(environment),
-            Self::ResetIdentity(reset) => reset.run(environment),
             Self::Conflict(conflict) => conflict.run(),
             Self::Config(config) => config.run(environment, file_check::problems),
             Self::Systemd(systemd) => systemd.run(&environment),

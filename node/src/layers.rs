@@ -110,7 +110,7 @@ fn operations_know_nothing_of_http() {
 /// The operator takes these steps too, and its readers have neither a terminal nor flags.
 #[test]
 fn the_steps_of_a_deployment_leave_their_words_to_a_reporter() {
-    let steps = "access commits delivery holds layers older_nodes plan reader refusals review rollout run settings \
+    let steps = "access commits delivery holds large_schemas layers plan reader refusals review rollout run settings \
                  source stage unattended unmatched violations writer";
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("cli/src/deploy");
     for name in steps.split_whitespace() {

@@ -1,6 +1,6 @@
-//! The program `kvs`: its [`commands`].
+//! The program `kvs`: its [`commands`], which run the layers of the node.
 //!
-//! They run the layers of the node, which are in three crates, each of which uses only those before it: [`kvs_storage`], [`kvs_runtime`] and [`kvs_api`].
+//! The layers are in three crates, each of which uses only those before it: [`kvs_storage`], [`kvs_runtime`] and [`kvs_api`].
 
 pub mod commands;
 

@@ -12,6 +12,7 @@ pub mod metadata;
 pub mod name;
 mod named;
 pub mod network;
+pub mod release;
 pub mod scope;
 pub mod secret;
 pub mod site;

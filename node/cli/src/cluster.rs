@@ -11,6 +11,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use kvs_client::{ClusterStatus, HealthMode, NodeMode};
 use kvs_system::config::Environment;
+use kvs_types::release::is_before;
 
 use crate::remote::Remote;
 use crate::{CommandResult, Failure, output, question, stranded};
@@ -40,17 +41,6 @@ pub struct Mode {
 enum ModeArgument {
     Normal,
     ReadOnly,
-}
-
-/// Hand the node's data over and leave the cluster, as `kvs cluster remove` does for the node itself
-#[derive(Debug, Args)]
-pub struct Leave {
-    /// Do not ask for confirmation
-    #[arg(long, short)]
-    yes: bool,
-
-    #[command(flatten)]
-    remote: Remote,
 }
 
 /// Upgrade the cluster's data format to the newest one that all members support.
@@ -92,37 +82,36 @@ impl Mode {
     }
 }
 
-impl Leave {
-    pub async fn run(self, environment: &Environment) -> CommandResult {
-        let client = self.remote.node_client(environment)?;
-        let before = client.cluster().await?;
-        let ClusterStatus { name, cluster, .. } = &before;
-        let question = format!("{name} will leave cluster {cluster} permanently. Continue?");
-        stranded::warn(&client, |member| member.id == before.node).await;
-        question::confirm(&client, self.yes || before.departure.is_some(), &question).await?;
-        let mut status = client.leave().await?;
-        let mut last_progress = String::new();
-        while !status.has_left() {
-            if status.departure.is_none() {
-                return Err(Failure::new(format!(
-                    "{name} stays a member: no other member remains to take over its data, or it has restarted"
-                )));
-            }
-            let progress = leave_progress(&status);
-            if progress != last_progress && !self.remote.json {
-                output::notice(&progress);
-                last_progress = progress;
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-            status = client.cluster().await?;
+/// Makes the node hand its data over and leave the cluster.
+async fn leave(yes: bool, remote: &Remote, environment: &Environment) -> CommandResult {
+    let client = remote.node_client(environment)?;
+    let before = client.cluster().await?;
+    let ClusterStatus { name, cluster, .. } = &before;
+    let question = format!("{name} will leave cluster {cluster} permanently. Continue?");
+    stranded::warn(&client, |member| member.id == before.node).await;
+    question::confirm(&client, yes || before.departure.is_some(), &question).await?;
+    let mut status = client.leave().await?;
+    let mut last_progress = String::new();
+    while !status.has_left() {
+        if status.departure.is_none() {
+            return Err(Failure::new(format!(
+                "{name} stays a member: no other member remains to take over its data, or it has restarted"
+            )));
         }
-        if self.remote.json {
-            return output::json(&status);
+        let progress = leave_progress(&status);
+        if progress != last_progress && !remote.json {
+            output::notice(&progress);
+            last_progress = progress;
         }
-        output::line(format_args!(
-            "{name} has left, and every reachable member has all of its data; stop it now"
-        ))
+        tokio::time::sleep(POLL_INTERVAL).await;
+        status = client.cluster().await?;
     }
+    if remote.json {
+        return output::json(&status);
+    }
+    output::line(format_args!(
+        "{name} has left, and every reachable member has all of its data; stop it now"
+    ))
 }
 
 fn leave_progress(status: &ClusterStatus) -> String {
@@ -141,23 +130,19 @@ impl Upgrade {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.node_client(environment)?;
         let health = client.health().await?;
-        let before = match health.format {
-            Some(format) => format,
-            None => client.cluster().await?.format,
-        };
         let status = client.upgrade().await?;
-        if status.format == before && is_earlier_release(&health.version) {
+        let (format, is_unchanged) = (status.format, health.format == Some(status.format));
+        if is_unchanged && is_before(&health.version, env!("CARGO_PKG_VERSION")) {
             let (name, version) = (&status.name, &health.version);
             return Err(Failure::new(format!(
-                "{name} still runs release {version}, which has no newer format than {before}; restart all \
+                "{name} still runs release {version}, which has no newer format than {format}; restart all \
                  nodes with this release first"
             )));
         }
         if self.remote.json {
             return output::json(&status);
         }
-        let format = status.format;
-        if format == before {
+        if is_unchanged {
             return output::line(format_args!(
                 "The cluster already has the newest format of this release: {format}"
             ));
@@ -168,11 +153,4 @@ impl Upgrade {
         }
         output::line(format_args!("The cluster now writes format {format}"))
     }
-}
-
-fn is_earlier_release(version: &str) -> bool {
-    let minor = |version: &str| -> Vec<Option<u32>> {
-        version.split('.').take(2).map(|number| number.parse().ok()).collect()
-    };
-    minor(version) < minor(env!("CARGO_PKG_VERSION"))
 }

@@ -170,15 +170,12 @@ impl Transfer {
             let done = format!("{} at least {}", self.verb(), counted(self.keys, "key"));
             return Failure::for_key(&format!("{done}, and the command can be repeated"), error);
         }
-        match error.status() {
-            Some(405) => Failure::new(
-                "the node runs an earlier release, which cannot copy or move keys; upgrade it, or use another node",
-            ),
-            _ if error.absence().is_none() => error.into(),
-            _ if self.request.recursive => {
-                Failure::new(format!("there is no key at or below {from} that you may read"))
-            }
-            _ => get::explain_absence(&self.client, remote, from, error, "ls").await,
+        if error.absence().is_none() {
+            error.into()
+        } else if self.request.recursive {
+            Failure::new(format!("there is no key at or below {from} that you may read"))
+        } else {
+            get::explain_absence(&self.client, remote, from, error, "ls").await
         }
     }
 }

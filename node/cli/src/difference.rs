@@ -237,12 +237,12 @@ fn text(value: &Value) -> Option<&str> {
 fn to_json(value: &Value, syntax: Option<Syntax>, reveal: Reveal) -> Option<Box<RawValue>> {
     let (syntax, text) = (syntax?, str::from_utf8(value.as_bytes()).ok()?);
     let is_hidden = || reveal == Reveal::ExceptSecrets && hides(text, reveal);
-    syntax.to_json(text, MAX_EXPANSION).ok().or_else(|| is_hidden().then(|| documents(value))?)
+    syntax.convert(text, MAX_EXPANSION).ok().or_else(|| is_hidden().then(|| documents(value))?)
 }
 
 /// An array with the documents of YAML.
 fn documents(value: &Value) -> Option<Box<RawValue>> {
-    Syntax::yaml_documents(
+    Syntax::convert_documents(
         text(value).filter(|_| syntax(value) == Some(Syntax::Yaml))?,
         MAX_EXPANSION,
     )

@@ -1,7 +1,7 @@
 //! `kvs erase`: removes a secret from the history of a key.
 
 use clap::Args;
-use kvs_client::{ClientError, Erased};
+use kvs_client::Erased;
 use kvs_system::config::Environment;
 use kvs_system::text::escaped;
 
@@ -45,8 +45,10 @@ pub struct Erase {
 impl Erase {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.client(environment).await?;
-        let preview =
-            client.preview_erasure(&self.key).await.map_err(|error| self.failure(error))?;
+        let preview = client
+            .preview_erasure(&self.key)
+            .await
+            .map_err(|error| Failure::for_key(&self.key, error))?;
         if preview.kept.is_some() && !self.keep_current {
             return Err(self.has_value());
         }
@@ -66,14 +68,6 @@ impl Erase {
              waits for. Change the secret anyway: it may have been read.",
         );
         Ok(())
-    }
-
-    fn failure(&self, error: ClientError) -> Failure {
-        // Earlier releases have the path, for GET only.
-        if error.status() == Some(405) {
-            return Failure::new("the node runs an earlier release, which cannot erase values");
-        }
-        Failure::for_key(&self.key, error)
     }
 
     fn has_value(&self) -> Failure {

@@ -180,7 +180,7 @@ pub(crate) fn of_request(reason: String, error: &ClientError) -> Fault {
 
 /// Whether the node lacks a route or a parameter that this program uses. Released nodes give an unknown name the same
 /// code as an invalid value, so only the text of their error tells the two apart.
-pub(crate) fn is_unknown_request(problem: &Problem) -> bool {
+fn is_unknown_request(problem: &Problem) -> bool {
     match problem.code() {
         // The client checks keys itself, so the reserved name is that of a route.
         ErrorCode::KeyMalformed => problem.detail.contains("is \"_"),

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use kvs_client::{Client, ClientError};
+use kvs_client::Client;
 
-use crate::failure::is_unknown_request;
 use crate::{Failure, format, output};
 
 const RATE_LIMIT_PAUSE: Duration = Duration::from_secs(1);
@@ -14,19 +13,16 @@ const RATE_LIMIT_PAUSE: Duration = Duration::from_secs(1);
 /// A command must not fail for `None`. A node never reveals whether keys exist outside the caller's scopes, so the command
 /// would fail every time, also if nothing remains.
 pub(crate) async fn exist(client: &Client, key: &str) -> Result<Option<bool>, Failure> {
-    let reason = loop {
+    loop {
         match client.has_hidden(key.trim_end_matches('/')).await {
             Ok(Some(exist)) => return Ok(Some(exist)),
-            Ok(None) => break "are outside your scopes",
-            Err(ClientError::Problem(problem)) if is_unknown_request(&problem) => {
-                break "you may not read, which a node of an earlier release does not report";
-            }
+            Ok(None) => break,
             Err(error) if error.status() == Some(429) => tokio::time::sleep(RATE_LIMIT_PAUSE).await,
             Err(error) => return Err(error.into()),
         }
-    };
+    }
     output::notice(format_args!(
-        "this covers only the keys that you may read; {} may have keys that {reason}",
+        "this covers only the keys that you may read; {} may have keys that are outside your scopes",
         format::prefix(key.trim_end_matches('/'))
     ));
     Ok(None)

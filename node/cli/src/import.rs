@@ -227,14 +227,11 @@ impl Import {
         let sent = sender.send_all(&mut batches).await;
         progress.finish();
         sent?;
-        let Skipped { invalid, mut left_out } = batches.skipped().await?;
-        if sender.lost_flags > 0 {
-            left_out.insert("flag", sender.lost_flags);
-        }
+        let Skipped { invalid, left_out } = batches.skipped().await?;
         sender.expiry_warning.iter().for_each(output::notice);
         if sender.is_unchecked {
             output::notice(
-                "permissions and schemas were not checked, which requires a caller that may write, and a node of release 0.3 or later",
+                "permissions and schemas were not checked, which requires a caller that may write",
             );
         }
         let mut counts = sender.finish()?;

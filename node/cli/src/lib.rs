@@ -17,6 +17,7 @@ pub mod output;
 mod past;
 mod problems;
 pub mod question;
+mod release;
 pub mod remote;
 pub mod session;
 mod stranded;

@@ -118,6 +118,7 @@ impl Login {
         let trust = ca.as_deref().map(Trust::from_pem).transpose()?;
         let tls = Tls::new(trust.unwrap_or_default(), None);
         let (node, issuers) = first_to_answer(&url, &tls).await?;
+        crate::release::check(&node).await?;
         let name = match self.name.clone().or(known.map(|store| store.name)) {
             Some(name) => name,
             None => default_name(&node).await?,

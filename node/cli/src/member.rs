@@ -22,8 +22,6 @@ pub struct Members {
 #[derive(Debug, Subcommand)]
 enum Action {
     List(List),
-    #[command(hide = true)]
-    Forget(Forget),
 }
 
 /// List all current and former members, with their IDs and addresses
@@ -33,25 +31,10 @@ struct List {
     remote: Remote,
 }
 
-/// Remove a lost member, as `kvs cluster remove` does
-#[derive(Debug, Args)]
-pub(crate) struct Forget {
-    /// Name or ID of the member, or the start of its ID
-    pub(crate) node: String,
-
-    /// Do not ask for confirmation
-    #[arg(long, short)]
-    pub(crate) yes: bool,
-
-    #[command(flatten)]
-    pub(crate) remote: Remote,
-}
-
 impl Members {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         match self.action {
             Action::List(list) => list.run(environment).await,
-            Action::Forget(forget) => forget.run(environment).await,
         }
     }
 }
@@ -68,32 +51,36 @@ impl List {
     }
 }
 
-impl Forget {
-    pub(crate) async fn run(self, environment: &Environment) -> CommandResult {
-        let client = self.remote.member_client(environment).await?;
-        let mut nodes = lost_namesakes(&client, &self.node).await;
-        if nodes.is_empty() {
-            nodes.push(complete_id(&client, self.node).await?);
-        }
-        let question = format!(
-            "Writes that only {} has will be lost to the cluster, {UNKNOWN_NODES}. Continue?",
-            nodes.join(" or ")
-        );
-        let is_lost = |member: &Member| {
-            member.state != Liveness::Alive.name()
-                && (nodes.contains(&member.name) || nodes.contains(&member.id.to_string()))
-        };
-        stranded::warn(&client, is_lost).await;
-        question::confirm(&client, self.yes, &question).await?;
-        let mut status = None;
-        for node in &nodes {
-            status = Some(client.forget(node).await?);
-            if !self.remote.json {
-                output::line(format_args!("{node} is no longer a member"))?;
-            }
-        }
-        if self.remote.json { output::json(&status) } else { Ok(()) }
+/// Removes a lost member, given its name, its id, or the start of its id.
+pub(crate) async fn forget(
+    node: String,
+    yes: bool,
+    remote: &Remote,
+    environment: &Environment,
+) -> CommandResult {
+    let client = remote.member_client(environment).await?;
+    let mut nodes = lost_namesakes(&client, &node).await;
+    if nodes.is_empty() {
+        nodes.push(complete_id(&client, node).await?);
     }
+    let question = format!(
+        "Writes that only {} has will be lost to the cluster, {UNKNOWN_NODES}. Continue?",
+        nodes.join(" or ")
+    );
+    let is_lost = |member: &Member| {
+        member.state != Liveness::Alive.name()
+            && (nodes.contains(&member.name) || nodes.contains(&member.id.to_string()))
+    };
+    stranded::warn(&client, is_lost).await;
+    question::confirm(&client, yes, &question).await?;
+    let mut status = None;
+    for node in &nodes {
+        status = Some(client.forget(node).await?);
+        if !remote.json {
+            output::line(format_args!("{node} is no longer a member"))?;
+        }
+    }
+    if remote.json { output::json(&status) } else { Ok(()) }
 }
 
 /// The nodes of this site, and what the caller may know of the members at other sites: their names, ids and states.

@@ -2,35 +2,17 @@
 
 use kvs_client::{ClusterStatus, Health};
 
-use crate::{CommandResult, colour, output};
+use crate::{CommandResult, colour, output, release};
 
-/// One text for each problem. Nodes before 0.3 have no list, but report the worst problems in other fields.
+/// One text for each problem. A release that is too old is one too, since such a node may not list its others.
 pub(crate) fn texts(health: Option<&Health>, status: Option<&ClusterStatus>) -> Vec<String> {
     let of_status = status.and_then(|status| status.problems.as_ref());
-    if let Some(problems) = of_status.or_else(|| health?.problems.as_ref()) {
-        return problems.iter().map(ToString::to_string).collect();
-    }
-    let reason = health.and_then(|health| health.reason.clone());
-    reason.into_iter().chain(status.into_iter().flat_map(of_earlier_release)).collect()
-}
-
-fn of_earlier_release(status: &ClusterStatus) -> impl Iterator<Item = String> {
-    let is_split = status.peers.iter().any(|peer| peer.founded_apart);
-    [
-        (is_split, "another node's store was founded apart: see `kvs cluster rejoin --help`"),
-        (
-            status.sites.iter().any(|site| !site.is_connected()),
-            "a site is not connected: see `kvs site list`",
-        ),
-        (!status.kept_stores.is_empty(), "it keeps an earlier store: see `kvs cluster kept`"),
-        (
-            status.audit_fills_disk,
-            "archives of the audit log are filling the disk: set `audit_max_size`",
-        ),
-    ]
-    .into_iter()
-    .filter(|(applies, _)| *applies)
-    .map(|(_, text)| text.to_owned())
+    let listed = match of_status.or_else(|| health?.problems.as_ref()) {
+        Some(problems) => problems.iter().map(ToString::to_string).collect(),
+        None => Vec::from_iter(health.and_then(|health| health.reason.clone())),
+    };
+    let too_old = health.and_then(|health| release::objection("the node", &health.version));
+    too_old.into_iter().chain(listed).collect()
 }
 
 /// `node` is needed where the output is about several nodes.
@@ -48,16 +30,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn other_fields_are_shown_only_for_a_node_without_the_list() {
+    fn the_reason_is_shown_only_without_the_list_and_a_node_that_is_too_old_is_a_problem() {
         let health =
-            json!({ "status": "ok", "mode": "normal", "version": "0.2.0", "reason": "it waits" });
+            json!({ "status": "ok", "mode": "normal", "version": "0.5.0", "reason": "it waits" });
         let mut health: Health = from_value(health).unwrap();
-        let status = ClusterStatus { audit_fills_disk: true, ..ClusterStatus::default() };
-        let shown = texts(Some(&health), Some(&status)).join("\n");
-        assert!(shown.starts_with("it waits\narchives of the audit log"), "{shown}");
+        let status = ClusterStatus::default();
+        assert_eq!(texts(Some(&health), Some(&status)), ["it waits"]);
         let list =
             json!([{ "code": "new", "severity": "note", "cause": "why", "next_step": "wait" }]);
         health.problems = from_value(list).unwrap();
         assert_eq!(texts(Some(&health), Some(&status)), ["why [new]. Next step: wait"]);
+        "0.2.0".clone_into(&mut health.version);
+        assert!(texts(Some(&health), None)[0].starts_with("the node runs release 0.2.0, and"));
     }
 }

@@ -5,7 +5,6 @@ pub mod report;
 use clap::{Args, Subcommand};
 use kvs_client::ClusterStatus;
 use kvs_system::config::Environment;
-use kvs_types::SiteName;
 
 use crate::remote::Remote;
 use crate::{CommandResult, Failure, output, question, stranded};
@@ -30,10 +29,6 @@ pub struct Sites {
 #[derive(Debug, Subcommand)]
 enum Action {
     List(List),
-    #[command(hide = true)]
-    Leave(Leave),
-    #[command(hide = true)]
-    Forget(Forget),
 }
 
 /// List all sites, and the links of the node's own site.
@@ -46,37 +41,10 @@ struct List {
     remote: Remote,
 }
 
-/// Hand the data of the node's site over and leave the cluster, as `kvs cluster remove --site` does
-#[derive(Debug, Args)]
-pub(crate) struct Leave {
-    /// Do not ask for confirmation
-    #[arg(long, short)]
-    pub(crate) yes: bool,
-
-    #[command(flatten)]
-    pub(crate) remote: Remote,
-}
-
-/// Remove all members of a lost site, as `kvs cluster remove --site` does
-#[derive(Debug, Args)]
-pub(crate) struct Forget {
-    /// Name of the site
-    pub(crate) site: SiteName,
-
-    /// Do not ask for confirmation
-    #[arg(long, short)]
-    pub(crate) yes: bool,
-
-    #[command(flatten)]
-    pub(crate) remote: Remote,
-}
-
 impl Sites {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         match self.action {
             Action::List(list) => list.run(environment).await,
-            Action::Leave(leave) => leave.run(environment).await,
-            Action::Forget(forget) => forget.run(environment).await,
         }
     }
 }
@@ -95,37 +63,35 @@ impl List {
     }
 }
 
-impl Leave {
-    pub(crate) async fn run(self, environment: &Environment) -> CommandResult {
-        let client = self.remote.node_client(environment)?;
-        let status = client.cluster().await?;
-        let site = status.site.as_ref().ok_or_else(|| {
-            Failure::new("this node belongs to no site; it leaves with `kvs cluster remove`")
-        })?;
-        let cluster = status.cluster;
-        let question = format!(
-            "All nodes of the site {site} will leave cluster {cluster} permanently. Continue?"
-        );
-        stranded::warn(&client, |_| true).await;
-        question::confirm(&client, self.yes, &question).await?;
-        let mut departure = client.leave_site().await?;
-        let mut reported = String::new();
-        while let Some(&member) = departure.remaining.first() {
-            let progress = leave_progress(&status.called(member), &client.cluster().await?);
-            if progress != reported && !self.remote.json {
-                output::notice(&progress);
-                reported = progress;
-            }
-            departure = client.leave_site().await?;
+/// Makes the node's site hand its data over and leave the cluster.
+pub(crate) async fn leave(yes: bool, remote: &Remote, environment: &Environment) -> CommandResult {
+    let client = remote.node_client(environment)?;
+    let status = client.cluster().await?;
+    let site = status.site.as_ref().ok_or_else(|| {
+        Failure::new("this node belongs to no site; it leaves with `kvs cluster remove`")
+    })?;
+    let cluster = status.cluster;
+    let question =
+        format!("All nodes of the site {site} will leave cluster {cluster} permanently. Continue?");
+    stranded::warn(&client, |_| true).await;
+    question::confirm(&client, yes, &question).await?;
+    let mut departure = client.leave_site().await?;
+    let mut reported = String::new();
+    while let Some(&member) = departure.remaining.first() {
+        let progress = leave_progress(&status.called(member), &client.cluster().await?);
+        if progress != reported && !remote.json {
+            output::notice(&progress);
+            reported = progress;
         }
-        if self.remote.json {
-            return output::json(&departure);
-        }
-        output::line(format_args!(
-            "The site {site} has left, and another site has all of its data; stop its nodes now, and remove \
-             its address from `links` at other sites"
-        ))
+        departure = client.leave_site().await?;
     }
+    if remote.json {
+        return output::json(&departure);
+    }
+    output::line(format_args!(
+        "The site {site} has left, and another site has all of its data; stop its nodes now, and remove \
+         its address from `links` at other sites"
+    ))
 }
 
 fn leave_progress(name: &str, status: &ClusterStatus) -> String {
@@ -140,22 +106,25 @@ fn leave_progress(name: &str, status: &ClusterStatus) -> String {
     }
 }
 
-impl Forget {
-    pub(crate) async fn run(self, environment: &Environment) -> CommandResult {
-        let client = self.remote.member_client(environment).await?;
-        let site = self.site.as_str();
-        let question = format!(
-            "Writes that only the site {site} has will be lost to the cluster, {UNKNOWN_NODES}. Continue?"
-        );
-        stranded::warn(&client, |_| false).await;
-        question::confirm(&client, self.yes, &question).await?;
-        let status = client.forget_site(site).await?;
-        if self.remote.json {
-            return output::json(&status);
-        }
-        output::line(format_args!(
-            "The nodes of the site {site} are no longer members. If a node there still has its data, even one that \
-             joined while the link was down, keep its disk until its writes are merged"
-        ))
+/// Removes all members of a lost site.
+pub(crate) async fn forget(
+    site: &str,
+    yes: bool,
+    remote: &Remote,
+    environment: &Environment,
+) -> CommandResult {
+    let client = remote.member_client(environment).await?;
+    let question = format!(
+        "Writes that only the site {site} has will be lost to the cluster, {UNKNOWN_NODES}. Continue?"
+    );
+    stranded::warn(&client, |_| false).await;
+    question::confirm(&client, yes, &question).await?;
+    let status = client.forget_site(site).await?;
+    if remote.json {
+        return output::json(&status);
     }
+    output::line(format_args!(
+        "The nodes of the site {site} are no longer members. If a node there still has its data, even one that \
+         joined while the link was down, keep its disk until its writes are merged"
+    ))
 }

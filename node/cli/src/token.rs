@@ -14,7 +14,7 @@ use crate::acks::STATUS_TIMEOUT;
 use crate::id_prefix::IdPrefix;
 use crate::local_nodes::LocalNodes;
 use crate::remote::Remote;
-use crate::{CommandResult, Failure, format, output};
+use crate::{CommandResult, Failure, format, output, release};
 
 /// Create, list and revoke tokens.
 ///
@@ -112,8 +112,7 @@ struct Revoke {
 /// stay valid until they expire.
 #[derive(Debug, Args)]
 struct RotateKey {
-    /// Revoke all older keys and therefore all existing tokens; edges of release 0.3 or later log in again
-    /// automatically
+    /// Revoke all older keys and therefore all existing tokens; edges log in again automatically
     #[arg(long)]
     revoke_old: bool,
 
@@ -154,9 +153,6 @@ impl Create {
         let created = created.map_err(|error| {
             let is_about_ttl = error.to_string().contains(" ttl: ");
             let hint = match error.status() {
-                Some(422) if is_about_ttl && is_lasting => {
-                    "; `never` requires a node of release 0.5"
-                }
                 Some(422) if is_about_ttl => "; for a token that does not expire, use --ttl never",
                 Some(403) if is_lasting => {
                     "; --ttl never requires all scopes, or the admin socket on a node's machine"
@@ -205,8 +201,7 @@ impl RotateKey {
             ));
         }
         let older = if revoke_old {
-            "are refused. Edges log in again by themselves, but those of release 0.2 need new invitations; to lock \
-             one out, delete its user"
+            "are refused. Edges log in again by themselves; to lock one out, delete its user"
         } else {
             "stay valid"
         };
@@ -263,17 +258,7 @@ impl Revoke {
 /// Names the members that still accept some tokens of a user after their revocation. The release of one that cannot be reached
 /// may be unknown.
 async fn note_lagging_members(client: &Client) {
-    let members = client.members().await.map_or_default(|all| all.members);
-    let older = members.into_iter().filter(|member| {
-        ["0.1.", "0.2.", "0.3.", "0.4."].iter().any(|old| member.version.starts_with(old))
-    });
-    let older: Vec<_> = older.map(|member| member.name).collect();
-    if !older.is_empty() {
-        output::notice(format_args!(
-            "Nodes before release 0.5 refuse only the listed tokens, until you upgrade them: {}",
-            format::names(&older)
-        ));
-    }
+    release::note_old_members(client, "this revocation").await;
     let Ok(Ok(status)) = timeout(STATUS_TIMEOUT, client.cluster()).await else { return };
     let absent = status.peers.iter().filter(|peer| peer.is_joined() && !peer.reachable);
     let absent: Vec<_> = absent.map(|peer| status.called(peer.id)).collect();

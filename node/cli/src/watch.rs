@@ -1,19 +1,14 @@
 //! `kvs watch`.
 
 use clap::Args;
-use kvs_client::{
-    Change, ChangeOp, ChangesQuery, ClientError, FollowEvent, Reset, Value, WatchUpdate,
-};
+use kvs_client::{Change, ChangesQuery, FollowEvent, Reset, Value, WatchUpdate};
 use kvs_system::config::Environment;
 use serde::Serialize;
 
 use crate::difference::{Reveal, preview};
 use crate::follow::{Purpose, Subscription};
 use crate::remote::Remote;
-use crate::{CommandResult, Failure, format, output};
-
-/// How often to try to read the value of a change, each time with a new connection.
-const VALUE_ATTEMPTS: usize = 2;
+use crate::{CommandResult, format, output};
 
 /// Show changes to keys as they happen.
 ///
@@ -108,9 +103,4 @@ impl Watch {
         let (time, version, key) = (format::utc(*timestamp), format::id(*uuid), format::key(key));
         output::line(format_args!("{time}  {op:8}  {version}  {key}{value}"))
     }
-}
-
-/// Whether another node or a new token may help.
-fn needs_new_connection(error: &ClientError) -> bool {
-    matches!(error.status(), None | Some(400 | 401 | 502..=504))
 }

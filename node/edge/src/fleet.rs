@@ -41,8 +41,8 @@ pub struct InvitedEdge {
     pub token: String,
     /// Whether this node serves its clients with TLS.
     pub tls: bool,
-    /// The rest of its invitation. Release 0.2 omits it.
-    pub issued: Option<Issued>,
+    /// The rest of its invitation.
+    pub issued: Issued,
 }
 
 /// What a hub puts into an invitation or an enrolment file.
@@ -131,7 +131,7 @@ pub struct UpdatedEdge {
     pub changes: Vec<String>,
     /// Whether it is an enrolment.
     pub is_enrolment: bool,
-    /// Whether it runs release 0.2, which follows no changes.
+    /// Whether its release is too old for the hub, so that it follows only after an upgrade.
     pub needs_upgrade: bool,
 }
 

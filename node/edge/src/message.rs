@@ -1,10 +1,11 @@
 //! What an edge sends to `POST /api/mirror`, and what the hub answers.
 //!
 //! The public routes for keys would not do: their lists silently leave out what a caller may not read, and their writes
-//! apply default lifetimes. An edge can be years older than its hub, so messages are JSON, and only gain optional fields.
+//! apply default lifetimes. An edge can be older than its hub, so messages are JSON, and only gain optional fields. Most
+//! fields are omitted while they have their default, since idle edges may pay for each byte.
 
 use bytes::Bytes;
-use kvs_types::{NodeId, UnixMillis, UserId};
+use kvs_types::{NodeId, UnixMillis, UserId, release};
 use serde::{Deserialize, Serialize};
 
 use crate::delivery::{Announcement, Confirmation};
@@ -13,6 +14,7 @@ use crate::fleet::Route;
 use crate::invitation::Grant;
 use crate::is_default;
 use crate::receipt::{Receipt, Ticket};
+use crate::roll_call::Call;
 use crate::status::Event;
 
 /// The most keys that one request reads or writes.
@@ -83,9 +85,12 @@ pub struct Follow {
     /// Asks whether the node has the writes of the whole hub up to this timestamp.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub awaited: Option<UnixMillis>,
+    /// The roll calls that the edge has received lately, so that it gets each once.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub calls: Vec<Call>,
 }
 
-/// It is sent as a list of entries. The first one carries the ticket, which hubs of release 0.2 ignore there.
+/// It is sent as a list of entries. The first one carries the ticket.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Vec<TicketedEntry>", into = "Vec<TicketedEntry>")]
 pub struct Push {
@@ -146,7 +151,7 @@ pub struct Report {
     /// The seconds for which the hub itself has had [stale](Changes::stale) prefixes.
     #[serde(default, skip_serializing_if = "is_default")]
     pub stale_for: u64,
-    /// `None` from release 0.2.
+    /// `None` from release 0.2, whose reports a hub may have stored.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub known: Option<Known>,
     /// [`Welcome::received`] for its previous report, unless a request has failed since. A later one is of a clone.
@@ -176,7 +181,7 @@ pub struct Profile {
     pub revision: u64,
     /// The hash of the secret with which the edge logs in.
     pub secret: Option<String>,
-    /// Whether its release confirms deployments.
+    /// Always true. Without it, a hub of release 0.5 reports that the edge cannot confirm deployments.
     #[serde(default, skip_serializing_if = "is_default")]
     pub confirms: bool,
     /// While the edge cannot catch up, the pulled prefixes that have not been current since its start. Its disk may be a
@@ -207,16 +212,18 @@ pub struct Welcome {
     /// The bytes of the largest value that can be pushed.
     pub max_value: usize,
     /// The hub was restored from a backup since the last contact.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub is_restored: bool,
     /// The machine of the last report, if that came from another store.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub replaces: Option<String>,
     /// Whether another store has joined under this name since the edge did.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub is_replaced: bool,
     /// A new token, if the present one is due.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub token: Option<String>,
-    /// The timestamp of the last report that the hub has saved. `None` from release 0.2.
+    /// The timestamp of the last report that the hub has saved. A hub without it is too old for this edge.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub received: Option<UnixMillis>,
     /// Unless it is [`Known`].
@@ -237,10 +244,10 @@ pub struct Welcome {
 pub struct Changes {
     pub cursor: String,
     /// Whether there may be more already.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub more: bool,
     /// Whether this node of the hub reaches no other, and may lack their changes.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub is_cut_off: bool,
     /// The pulled prefixes in which this node may lack the changes of so many seconds: it is cut off, or an edge itself.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -257,21 +264,21 @@ pub struct Changes {
     /// Changed keys that it pushes, which mostly are the echo of its own writes, each with its hash if it has a value.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub echoes: Vec<(String, Option<u64>)>,
-    /// Changed keys that did not fit. Only a hub that sends no [`Settlement`] lists them.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub keys: Vec<String>,
     /// Prefixes in which metadata or an owner has changed, which may hide or reveal keys.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub metadata: Vec<String>,
     /// Prefixes that the edge may not follow, each with the reason.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refused: Vec<(String, String)>,
-    /// `None` from release 0.2, and if a wait ends with nothing for an edge that holds nothing.
+    /// `None` if a wait ends with nothing for an edge that holds nothing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub settlement: Option<Settlement>,
     /// Only in a whole answer, and unless the edge was [told](Follow::told) the same.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub announcement: Option<Announcement>,
+    /// New roll calls. Only a whole answer has them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub calls: Vec<Call>,
 }
 
 /// Whether the values that an edge has received up to an answer can be half of an atomic batch.
@@ -346,15 +353,11 @@ pub enum Outcome {
     Guarded,
 }
 
-impl Response {
-    /// Without the fields that are false or null, which only edges of release 0.2 need. Idle edges may pay for each byte.
-    pub fn abridged(&self) -> serde_json::Value {
-        let mut json = serde_json::json!(self);
-        let bodies = json.as_object_mut().into_iter().flat_map(|kinds| kinds.values_mut());
-        for fields in bodies.filter_map(serde_json::Value::as_object_mut) {
-            fields.retain(|_, value| !value.is_null() && value.as_bool() != Some(false));
-        }
-        json
+impl Report {
+    /// Whether the report shows that a hub must refuse its edge. A report without a profile shows that only for release 0.2.
+    pub fn is_too_old(&self) -> bool {
+        let version = self.profile.as_ref().and_then(|profile| profile.version.as_deref());
+        self.known.is_none() || version.is_some_and(release::is_too_old)
     }
 }
 
@@ -373,8 +376,8 @@ impl From<Push> for Vec<TicketedEntry> {
 
 impl Changes {
     pub fn is_empty(&self) -> bool {
-        let Self { entries, echoes, keys, metadata, refused, .. } = self;
-        entries.len() + echoes.len() + keys.len() + metadata.len() + refused.len() == 0
+        let Self { entries, echoes, metadata, refused, calls, .. } = self;
+        entries.len() + echoes.len() + metadata.len() + refused.len() + calls.len() == 0
             && !self.is_reassigned
             && self.announcement.is_none()
     }

@@ -275,6 +275,7 @@ impl<H: Host> Mirror<H> {
             told: self.stored.stamp(),
             confirmation: self.confirmation(),
             awaited: self.state.pushes.end_of_gaps(),
+            calls: Vec::new(),
         });
         let response = if wait {
             let patience = self.next_due().saturating_sub(self.host.uptime());
@@ -299,11 +300,12 @@ impl<H: Host> Mirror<H> {
             lacks_awaited,
             entries,
             echoes,
-            mut keys,
             metadata,
             refused,
             settlement,
             announcement,
+            // The host answers these.
+            calls: _,
         } = changes;
         self.stored.note_answered(self.host.uptime());
         self.is_hub_cut_off = is_cut_off;
@@ -326,7 +328,7 @@ impl<H: Host> Mirror<H> {
         if let Some(announcement) = announcement.filter(|_| is_whole) {
             self.note_stored(announcement);
         }
-        keys.extend(echoes.iter().map(|(key, _)| key.clone()));
+        let keys: Vec<String> = echoes.iter().map(|(key, _)| key.clone()).collect();
         self.copy(&keys, &echoes.into_iter().collect()).await?;
         (self.hub_cursor, self.followed_at) = (Some(cursor), self.host.uptime());
         if !more && !is_cut_off && self.is_pushing_all() {

@@ -35,8 +35,7 @@ const MAX_GROWTH: usize = 16;
 
 /// Whether an import might refuse, change or skip the file of a key, unless the key is in [`VERBATIM_LIST`].
 pub fn needs_verbatim(name: &str, bytes: &[u8]) -> bool {
-    let content =
-        Content::of_file_within(name, bytes, Some(bytes.len().saturating_mul(MAX_GROWTH)));
+    let content = Content::of_file(name, bytes, Some(bytes.len().saturating_mul(MAX_GROWTH)));
     let is_hidden = name.split('/').any(|segment| segment.starts_with('.'));
     is_hidden || is_leftover(name) || !content.is_ok_and(|content| content.as_bytes() == bytes)
 }

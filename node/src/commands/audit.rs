@@ -169,11 +169,7 @@ impl Head {
     async fn run(self, environment: &Environment) -> CommandResult {
         let client = self.remote.node_client(environment)?;
         let head = client.audit_head(None).await?;
-        let acknowledged = match client.acknowledged_rewrites().await {
-            // A node of an earlier release has no such route.
-            Err(error) if error.status() == Some(404) => Vec::new(),
-            listed => listed?,
-        };
+        let acknowledged = client.acknowledged_rewrites().await?;
         if self.remote.json {
             return output::json(&HeadWithEvidence { head, acknowledged });
         }

@@ -13,7 +13,7 @@ mod rejoin;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use kvs_cli::cluster::{Leave, Mode, Upgrade, file, remove, status, sync};
+use kvs_cli::cluster::{Mode, Upgrade, file, remove, status, sync};
 use kvs_cli::{CommandResult, Failure, block_on};
 use kvs_system::config::Environment;
 
@@ -50,8 +50,6 @@ enum Action {
     Status(status::Status),
     Sync(sync::Sync),
     Mode(Mode),
-    #[command(hide = true)]
-    Leave(Leave),
     Rotate(file::Rotate),
     Upgrade(Upgrade),
 }
@@ -65,7 +63,6 @@ impl Cluster {
             Action::Status(status) => block_on(status.run(&environment)),
             Action::Sync(sync) => block_on(sync.run(&environment)),
             Action::Mode(mode) => block_on(mode.run(&environment)),
-            Action::Leave(leave) => block_on(leave.run(&environment)),
             Action::Remove(remove) => block_on(remove.run(&environment)),
             Action::Rejoin(rejoin) => rejoin.run(environment),
             Action::Merge(merge) => merge.run(&environment),

@@ -51,28 +51,6 @@ struct Repair {
     settings: SettingFlags,
 }
 
-/// Make a stopped node a new, empty node of its cluster, as `kvs cluster rejoin CONFIG` does
-#[derive(Debug, Args)]
-#[command(after_help = "\
-Example:
-  kvs reset-identity node2")]
-pub(super) struct ResetIdentity {
-    /// Configuration file of the node, with or without .yaml [default: config.yaml]
-    #[arg(value_name = "CONFIG")]
-    config: Option<PathBuf>,
-
-    /// Do not keep a backup of the store, for example because the disk has no room for one
-    #[arg(long)]
-    discard: bool,
-
-    /// Do not ask for confirmation
-    #[arg(long, short)]
-    yes: bool,
-
-    #[command(flatten)]
-    settings: SettingFlags,
-}
-
 impl Clock {
     pub(super) fn run(self, environment: Environment) -> CommandResult {
         match self.action {
@@ -96,46 +74,42 @@ impl Repair {
     }
 }
 
-impl ResetIdentity {
-    pub(super) const fn of(config: Option<PathBuf>, discard: bool, yes: bool) -> Self {
-        Self { config, discard, yes, settings: SettingFlags(Vec::new()) }
+/// Makes a stopped node a new, empty node of its cluster at its next start.
+pub(super) fn reset_identity(
+    config: &Path,
+    discard: bool,
+    yes: bool,
+    environment: Environment,
+) -> CommandResult {
+    let node = StoppedNode::open(Some(config), environment, SettingFlags(Vec::new()))?;
+    let StoppedNode { settings, store, .. } = &node;
+    let dir = settings.data_dir.display();
+    // The first node of a site has no seeds. It dials another site, or waits to be dialled.
+    let joins_by_link = !settings.links.is_empty() || settings.site.is_some() && settings.join_only;
+    if settings.seed_nodes.is_empty() && !joins_by_link && !discard {
+        return Err(Failure::new(
+            "the configuration has no `seed_nodes`, so this node might not find its cluster; first \
+             add a node of its cluster there",
+        ));
     }
-
-    pub(super) fn run(self, environment: Environment) -> CommandResult {
-        let node = StoppedNode::open(self.config.as_deref(), environment, self.settings)?;
-        let StoppedNode { settings, store, .. } = &node;
-        let dir = settings.data_dir.display();
-        // The first node of a site has no seeds. It dials another site, or waits to be dialled.
-        let joins_by_link =
-            !settings.links.is_empty() || settings.site.is_some() && settings.join_only;
-        if settings.seed_nodes.is_empty() && !joins_by_link && !self.discard {
-            return Err(Failure::new(
-                "the configuration has no `seed_nodes`, so this node might not find its cluster; first \
-                 add a node of its cluster there",
-            ));
-        }
-        let (consequence, replicated_up_to) = if self.discard {
-            ("writes that only it has are lost", Timestamp::MAX)
-        } else {
-            let watermarks = local::cluster::read(store)?.watermarks;
-            (
-                "its store is kept as a backup",
-                watermarks.shared_with_forgotten(settings.site.is_some()),
-            )
-        };
-        let question =
-            format!("{dir} will be emptied when the node starts, and {consequence}. Continue?");
-        question::confirm_here(settings, self.yes, &question)?;
-        local::start_over::schedule(store, &StartOver::new(Cause::NewIdentity, replicated_up_to))?;
-        output::line(format_args!("{dir} will be a new, empty node at its next start"))?;
-        if let Some(identity) = local::identity(store)? {
-            output::notice(format_args!(
-                "unless another node runs with its former id, remove that afterwards: kvs cluster remove {}",
-                identity.node
-            ));
-        }
-        Ok(())
+    let (consequence, replicated_up_to) = if discard {
+        ("writes that only it has are lost", Timestamp::MAX)
+    } else {
+        let watermarks = local::cluster::read(store)?.watermarks;
+        ("its store is kept as a backup", watermarks.shared_with_forgotten(settings.site.is_some()))
+    };
+    let question =
+        format!("{dir} will be emptied when the node starts, and {consequence}. Continue?");
+    question::confirm_here(settings, yes, &question)?;
+    local::start_over::schedule(store, &StartOver::new(Cause::NewIdentity, replicated_up_to))?;
+    output::line(format_args!("{dir} will be a new, empty node at its next start"))?;
+    if let Some(identity) = local::identity(store)? {
+        output::notice(format_args!(
+            "unless another node runs with its former id, remove that afterwards: kvs cluster remove {}",
+            identity.node
+        ));
     }
+    Ok(())
 }
 
 /// The settings and the store of a node that does not run.

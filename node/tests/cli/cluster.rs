@@ -206,9 +206,10 @@ fn a_member_leaves_without_data_loss_and_an_unreachable_one_is_forgotten() {
     let machine = Machine::new();
     let [first, second, third] = machine.cluster(["node1", "node2", "node3"]);
     machine.put(&third, "a", "1");
-    let asked = machine.kvs(["cluster", "leave", "--server", &third]).assert().code(2);
+    let asked = machine.kvs(["cluster", "remove", "node3", "--server", &third]).assert().code(2);
     one_line(&asked, ["node3 will leave", "--yes"]);
-    let left = machine.kvs(["cluster", "leave", "--yes", "--server", &third]).assert().success();
+    let left =
+        machine.kvs(["cluster", "remove", "node3", "--yes", "--server", &third]).assert().success();
     assert!(stdout(&left).contains("node3 has left"), "{}", stdout(&left));
     assert_eq!((machine.get(&first, "a"), machine.get(&second, "a")), ("1".into(), "1".into()));
     let refused = machine.kvs(["put", "b", "1", "--server", &third]).assert().code(1);
@@ -217,11 +218,11 @@ fn a_member_leaves_without_data_loss_and_an_unreachable_one_is_forgotten() {
     machine.wait_for_peer(&first, "node3", "standing", "left");
     machine.run(["stop", "node3"]);
 
-    let reachable = machine.kvs(["member", "forget", "node2", "--yes", "--server", &first]);
+    let reachable = machine.kvs(["cluster", "remove", "node2", "--yes", "--server", &first]);
     one_line(&{ reachable }.assert().code(1), ["node2 is reachable", "kvs cluster remove"]);
     machine.run(["stop", "node2"]);
     let forget =
-        || machine.kvs(["member", "forget", "node2", "--yes", "--server", &first]).output();
+        || machine.kvs(["cluster", "remove", "node2", "--yes", "--server", &first]).output();
     wait::block_until("node2 is known to be away", || forget().unwrap().status.success());
     let standing = |name: &str| {
         let status = machine.cluster_status(&first);
@@ -236,9 +237,10 @@ fn a_member_leaves_without_data_loss_and_an_unreachable_one_is_forgotten() {
         let is_alone = states.filter(|state| *state != "left").eq(["alive"]);
         if is_alone { Ok(()) } else { Err(members) }
     });
-    let unknown = machine.kvs(["member", "forget", "nobody", "--yes", "--server", &first]);
+    let unknown = machine.kvs(["cluster", "remove", "nobody", "--yes", "--server", &first]);
     one_line(&{ unknown }.assert().code(1), ["nobody"]);
-    let alone = machine.kvs(["cluster", "leave", "--yes", "--server", &first]).assert().code(1);
+    let alone =
+        machine.kvs(["cluster", "remove", "node1", "--yes", "--server", &first]).assert().code(1);
     one_line(&alone, ["only member"]);
 }
 
@@ -288,15 +290,15 @@ fn a_copied_data_directory_gets_a_new_identity() {
     let id = |url: &str| machine.cluster_status(url)["node"].clone();
     let before = id(&second);
     machine.run(["stop", "node2"]);
-    let asked = machine.kvs(["reset-identity", "node2"]).assert().code(2);
+    let asked = machine.kvs(["cluster", "rejoin", "node2"]).assert().code(2);
     one_line(&asked, ["will be emptied", "--yes"]);
-    machine.run(["reset-identity", "node2", "--yes"]);
+    machine.run(["cluster", "rejoin", "node2", "--yes"]);
     let second = machine.start_configured("node2");
     machine.wait_for(&second, "a", "1");
     assert_ne!(id(&second), before);
 
     machine.run(["stop", "node1"]);
-    let refused = machine.kvs(["reset-identity", "node1", "--yes"]).assert().code(1);
+    let refused = machine.kvs(["cluster", "rejoin", "node1", "--yes"]).assert().code(1);
     one_line(&refused, ["no `seed_nodes`"]);
 }
 

@@ -111,7 +111,7 @@ fn a_node_with_data_of_its_own_asks_first_and_its_keys_modes_and_users_can_be_me
     assert_eq!(machine.run(["get", "open", "--local", "node2"]), "2\n");
     join(&machine, &invitation, "node2").arg("--yes").assert().success();
 
-    let merged = machine.run(["cluster", "kept", "--merge", "--local", "node2"]);
+    let merged = machine.run(["cluster", "merge", "--local", "node2"]);
     assert_eq!(merged, "4 added, 0 replaced, 0 deleted, 0 kept, 0 unchanged\n");
     let token = machine.run(["token", "create", "--user", "bob", "--local", "node2"]);
     let read = |key| {
@@ -143,7 +143,7 @@ fn an_invitation_brings_back_a_node_that_has_left_whether_it_runs_or_not() {
     start(&machine, "node2", "");
     join(&machine, &invitation, "node2").assert().success();
     for is_stopped in [false, true] {
-        machine.run(["cluster", "leave", "--yes", "--local", "node2"]);
+        machine.run(["cluster", "remove", "node2", "--yes", "--local", "node2"]);
         if is_stopped {
             machine.run(["stop", "node2"]);
         }
@@ -172,7 +172,7 @@ fn a_node_without_room_for_its_store_joins_once_its_data_is_given_up() {
     machine.file("data-node2/kept", "");
     join(&machine, &invitation, "node2").arg("--yes").assert().success();
     assert!(stderr(&machine.kvs(["start", "node2"]).assert().code(1)).contains("--discard"));
-    machine.run(["reset-identity", "node2", "--discard", "--yes"]);
+    machine.run(["cluster", "rejoin", "node2", "--discard", "--yes"]);
     machine.start_configured("node2");
 }
 
@@ -357,7 +357,7 @@ fn a_running_node_does_not_give_up_the_id_of_its_certificate() {
     one_line(&refused, ["other than a peer port", "nothing was changed"]);
     join(&machine, &invitation, "node2").assert().success();
 
-    machine.run(["cluster", "leave", "--yes", "--local", "node2"]);
+    machine.run(["cluster", "remove", "node2", "--yes", "--local", "node2"]);
     let refused = machine.kvs(["cluster", "rejoin", "--local", "node2"]).assert().code(1);
     one_line(&refused, ["`peer_tls`"]);
 }
@@ -414,7 +414,7 @@ fn a_node_refuses_its_own_invitation() {
 }
 
 /// Takes the place of a running node at its admin socket, and has one response to all requests.
-fn answer_as(machine: &Machine, name: &str, status: u16, body: &Value) {
+fn answer_as(machine: &Machine, name: &str, body: &Value) {
     let socket = machine.path(&format!("data-{name}/admin.sock"));
     let _absent = std::fs::remove_file(&socket);
     let (listener, body) = (UnixListener::bind(socket).unwrap(), body.to_string());
@@ -423,13 +423,13 @@ fn answer_as(machine: &Machine, name: &str, status: u16, body: &Value) {
             let lines = BufReader::new(&stream).lines().map_while(Result::ok);
             lines.take_while(|line| !line.is_empty()).for_each(drop);
             // A command also connects only to see whether a node runs.
-            let _closed = write!(stream, "HTTP/1.1 {status} \r\nconnection: close\r\n\r\n{body}");
+            let _closed = write!(stream, "HTTP/1.1 200 \r\nconnection: close\r\n\r\n{body}");
         }
     });
 }
 
 #[test]
-fn the_store_of_a_running_node_is_read_only_if_that_is_too_old_to_describe_it() {
+fn a_running_node_describes_its_store_itself() {
     let machine = Machine::new();
     start(&machine, "node1", "");
     let invitation = invite(&machine, "node1");
@@ -437,10 +437,8 @@ fn the_store_of_a_running_node_is_read_only_if_that_is_too_old_to_describe_it() 
     machine.run(["put", "own", "1", "--local", "node2"]);
     machine.run(["stop", "node2"]);
 
-    answer_as(&machine, "node2", 200, &json!({ "other_members": 2, "unused": true }));
+    answer_as(&machine, "node2", &json!({ "other_members": 2, "unused": true }));
     one_line(&join(&machine, &invitation, "node2").assert().code(1), ["of another cluster"]);
-    answer_as(&machine, "node2", 404, &json!({}));
-    one_line(&join(&machine, &invitation, "node2").assert().code(2), ["data of its own"]);
 }
 
 #[test]
@@ -459,6 +457,15 @@ fn one_command_removes_a_working_node_and_a_lost_one() {
     });
     let peers = machine.cluster_status(&first)["peers"].to_string();
     assert!(!peers.contains(r#""standing":"joined""#), "{peers}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lost_node_is_removed_by_a_caller_who_may_not_read_the_cluster() {
+    let (machine, node) = (Machine::new(), super::pipelines::issuer::MockServer::start().await);
+    node.fails("/cluster", 403);
+    node.respond_with("/cluster/forget", &json!(kvs_client::ClusterStatus::default()));
+    let removed = machine.run(["cluster", "remove", "node2", "--yes", "--server", &node.url]);
+    assert!(removed.contains("node2 is no longer a member"), "{removed}");
 }
 
 #[test]

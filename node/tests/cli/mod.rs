@@ -24,6 +24,7 @@ mod memory;
 mod merge;
 mod nearby;
 mod offline;
+mod old_nodes;
 mod pipelines;
 mod previews;
 mod programs;

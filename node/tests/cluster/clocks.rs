@@ -307,16 +307,16 @@ async fn a_member_with_timestamps_years_ahead_harms_no_other_and_can_join_again_
             && String::from_utf8_lossy(&repair.stderr).contains("cluster rejoin")
     );
 
-    assert!(offline(&clock.home, "reset-identity --yes").status.success());
+    assert!(offline(&clock.home, "cluster rejoin --yes").status.success());
     let second = clock.home.start_ready().await;
     let old = first.status().await.unwrap().peers.into_iter().map(|peer| peer.id);
     let new = second.status().await.unwrap().node;
     for id in old.filter(|id| *id != new) {
         let forget =
-            async || home.attempt(["member", "forget", &id.to_string(), "--yes"]).status.success();
+            async || home.attempt(["cluster", "remove", &id.to_string(), "--yes"]).status.success();
         wait::until("the old identity is forgotten", forget).await;
     }
-    let merge = ["cluster", "kept", "--merge"];
+    let merge = ["cluster", "merge"];
     let output = clock.home.attempt(merge);
     assert!(
         String::from_utf8_lossy(&output.stdout).contains("withhold key contested"),

@@ -121,7 +121,7 @@ impl FaultyCluster {
                     status.peers.iter().all(|other| other.id != peer.id || !other.reachable)
                 };
                 first.wait_for_status("that a lost member is down", is_down).await;
-                self.homes[0].home.run(["member", "forget", &peer.id.to_string(), "--yes"]);
+                self.homes[0].home.run(["cluster", "remove", &peer.id.to_string(), "--yes"]);
             }
         }
     }

@@ -252,13 +252,13 @@ async fn the_merge_of_a_stale_site_adds_its_own_writes_but_no_purged_key() {
     iad.put("own", "1").await;
     iad.stop().await;
 
-    sites.fra[0].run(["site", "forget", "iad", "--yes"]);
+    sites.fra[0].run(["cluster", "remove", "--site", "iad", "--yes"]);
     let mut reset = kvs();
-    reset.args(["reset-identity", "--yes"]).arg(home.write_config()).current_dir(home.folder());
+    reset.args(["cluster", "rejoin", "--yes"]).arg(home.write_config()).current_dir(home.folder());
     assert!(reset.output().unwrap().status.success());
     let iad = [home.start()];
     all_linked(&fra, &iad).await;
-    home.run(["cluster", "kept", "--merge"]);
+    home.run(["cluster", "merge"]);
     fra[0].wait_for_value("own", "1").await;
     assert_eq!((iad[0].text("deleted").await, iad[0].text("last").await), (None, None));
 }

@@ -153,7 +153,7 @@ async fn a_restored_volume_without_writes_of_its_own_is_kept_and_merging_it_revi
     all_converged(&[&first, &second]).await;
     assert!(
         homes[1]
-            .run(["cluster", "kept", "--merge"])
+            .run(["cluster", "merge"])
             .contains(&format!("0 added, 0 replaced, 0 deleted, {KEYS} kept"))
     );
     for index in 0..KEYS {
@@ -220,7 +220,7 @@ async fn a_cloned_volume_becomes_a_new_member_by_reset_identity() {
 
     let config = clone.write_config();
     let mut reset = kvs();
-    reset.args(["reset-identity", "--yes"]).arg(config).current_dir(clone.folder());
+    reset.args(["cluster", "rejoin", "--yes"]).arg(config).current_dir(clone.folder());
     let reset = reset.output().unwrap();
     assert!(reset.status.success(), "{reset:?}");
     let third = clone.start();
@@ -302,7 +302,7 @@ async fn after_a_split_brain_both_halves_keep_their_data_and_one_is_merged_into_
     for home in &homes[2..] {
         home.run(["cluster", "rejoin", "--yes"]);
     }
-    homes[3].run(["cluster", "kept", "--merge"]);
+    homes[3].run(["cluster", "merge"]);
     for node in &nodes {
         node.wait_for_value("written by/right", "1").await;
         for index in 0..KEYS {

@@ -89,18 +89,16 @@ async fn two_stores_with_writes_both_remain_until_a_person_makes_them_one() {
     assert!(homes[1].run(["cluster", "rejoin", "--yes"]).contains("its earlier store is kept"));
     third.put("only/there", "\"there, last\"").await;
     homes[2].run(["cluster", "rejoin", "--yes"]);
-    let early = homes[1].attempt(["cluster", "kept", "--merge"]);
+    let early = homes[1].attempt(["cluster", "merge"]);
     assert!(String::from_utf8_lossy(&early.stderr).contains("later writes on node3"), "{early:?}");
     first.wait_for_status("one store", sees_apart(0)).await;
     let changes = "keep key both/earlier: it was written later here\nreplace key both/later\nadd key only/there\n";
     let summary = "1 to add, 1 to replace, 0 to delete, 1 kept, 0 unchanged\n";
     assert!(
-        homes[2]
-            .run(["cluster", "kept", "--merge", "--dry-run"])
-            .ends_with(&format!("{changes}{summary}"))
+        homes[2].run(["cluster", "merge", "--dry-run"]).ends_with(&format!("{changes}{summary}"))
     );
     assert_eq!(second.text("only/there").await, None);
-    assert!(homes[2].run(["cluster", "kept", "--merge"]).contains("1 added, 1 replaced"));
+    assert!(homes[2].run(["cluster", "merge"]).contains("1 added, 1 replaced"));
     for (key, text) in [
         ("shop/db", "1"),
         ("only/there", "\"there, last\""),
@@ -110,7 +108,7 @@ async fn two_stores_with_writes_both_remain_until_a_person_makes_them_one() {
         first.wait_for_value(key, text).await;
     }
     all_converged(&[&first, &second, &third]).await;
-    assert!(homes[1].run(["cluster", "kept", "--merge"]).contains("0 to add, 0 to replace"));
+    assert!(homes[1].run(["cluster", "merge"]).contains("0 to add, 0 to replace"));
     homes[1].run(["cluster", "kept", "--delete", "--yes"]);
     assert_eq!(second.status().await.unwrap().kept_stores, []);
 }
@@ -154,7 +152,7 @@ async fn a_node_that_has_left_serves_nothing_and_stays_out_until_it_is_asked_to_
     all_connected(&[&first, &second]).await;
     second.put("a", "1").await;
     let mut watch = second.client().watch("", None).await.unwrap();
-    homes[1].run(["cluster", "leave", "--yes"]);
+    homes[1].run(["cluster", "remove", &second.status().await.unwrap().name, "--yes"]);
     assert!(!matches!(watch.next().await, Some(Ok(_))), "its streams end");
     first.put("a", "2").await;
     assert_eq!(read_fails_with(&second, "a").await, "503 departing");
@@ -252,7 +250,7 @@ async fn a_merge_waits_for_what_a_member_wrote_just_before_it_went_away() {
     second.wait_for_status("what it kept", |status| !status.kept_stores.is_empty()).await;
     all_converged(&[&first, &second]).await;
     // Frozen, it still counts as reachable for a while.
-    let merge = first.frozen(async { homes[1].attempt(["cluster", "kept", "--merge"]) }).await;
+    let merge = first.frozen(async { homes[1].attempt(["cluster", "merge"]) }).await;
     assert_eq!(
         (merge.status.code(), second.text("only there").await),
         (Some(1), None),
@@ -273,7 +271,7 @@ async fn a_node_without_room_to_keep_its_store_stops_with_all_its_data() {
     std::fs::remove_file(blocker).unwrap();
     let second = homes[1].start();
     second.wait_until_ready().await;
-    homes[1].run(["cluster", "kept", "--merge"]);
+    homes[1].run(["cluster", "merge"]);
     assert_eq!(second.text("only there").await.as_deref(), Some("1"));
     assert_eq!(second.text("price").await.as_deref(), Some("\"newer\""));
 }

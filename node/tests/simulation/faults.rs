@@ -229,7 +229,7 @@ impl World {
 
 /// Actions of an operator.
 impl World {
-    /// Makes a node a new, empty one, like `kvs reset-identity`.
+    /// Makes a node a new, empty one, like `kvs cluster rejoin CONFIG`.
     pub(crate) fn reset_identity(&mut self, at: usize) {
         self.crash(at);
         let disk = self.machines[at].disk.clone();

@@ -288,20 +288,12 @@ pub struct Delivery {
     /// With `verify`: the rollbacks and undos that have a hold, and the latest others, newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reversals: Vec<Reversal>,
-    /// The names of the members at this node's site that run a release before 0.5, and so ignore holds.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub nodes_without_holds: Vec<String>,
 }
 
 impl Delivery {
     /// The `reversals` that have a hold.
     pub fn holds(&self) -> impl Iterator<Item = &Reversal> {
         self.reversals.iter().filter(|reversal| reversal.held)
-    }
-
-    /// Whether a request may name its `writer`, even if a load balancer gives it to another node.
-    pub fn records_writers(&self) -> bool {
-        self.accepts.is_some_and(|node| node.holds) && self.nodes_without_holds.is_empty()
     }
 }
 

@@ -35,6 +35,7 @@ error_codes! {
     BodyBrokeOff = "body-broke-off", 400, "Incomplete body";
     Consul = "consul", 400, "Refused";
     CursorMalformed = "cursor-malformed", 400, "Malformed cursor";
+    EdgeTooOld = "edge-too-old", 400, "Edge too old";
     HeaderMalformed = "header-malformed", 400, "Malformed header";
     JsonMalformed = "json-malformed", 400, "Malformed JSON";
     KeyMalformed = "key-malformed", 400, "Malformed key";

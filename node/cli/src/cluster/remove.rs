@@ -1,11 +1,10 @@
-//! `kvs cluster remove`. The hidden commands `leave` and `forget` each do one of its four jobs.
+//! `kvs cluster remove`, for a node or a site that still works or is lost.
 
 use clap::Args;
 use kvs_client::ClusterStatus;
 use kvs_system::config::Environment;
 use kvs_types::SiteName;
 
-use super::Leave;
 use crate::remote::Remote;
 use crate::{CommandResult, member, site};
 
@@ -48,16 +47,21 @@ pub struct Remove {
 impl Remove {
     pub async fn run(self, environment: &Environment) -> CommandResult {
         let Self { node, site, yes, remote } = self;
-        let status = remote.node_client(environment)?.cluster().await?;
+        let status = match remote.node_client(environment)?.cluster().await {
+            // A caller who may not read the cluster can still remove what is lost.
+            Err(error) if error.status() == Some(403) => None,
+            status => Some(status?),
+        };
+        let own_site = status.as_ref().and_then(|status| status.site.as_deref());
         match (site, node.unwrap_or_default()) {
-            (Some(site), _) if status.site.as_deref() == Some(site.as_str()) => {
-                site::Leave { yes, remote }.run(environment).await
+            (Some(site), _) if own_site == Some(site.as_str()) => {
+                site::leave(yes, &remote, environment).await
             }
-            (Some(site), _) => site::Forget { site, yes, remote }.run(environment).await,
-            (None, node) if is_itself(&node, &status) => {
-                Leave { yes, remote }.run(environment).await
+            (Some(site), _) => site::forget(site.as_str(), yes, &remote, environment).await,
+            (None, node) if status.as_ref().is_some_and(|status| is_itself(&node, status)) => {
+                super::leave(yes, &remote, environment).await
             }
-            (None, node) => member::Forget { node, yes, remote }.run(environment).await,
+            (None, node) => member::forget(node, yes, &remote, environment).await,
         }
     }
 }

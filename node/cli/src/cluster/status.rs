@@ -106,8 +106,7 @@ fn summary(status: &ClusterStatus) -> Vec<String> {
             digest.unwrap_or_default()
         ),
         match status.held {
-            // Earlier releases report a time during the initial sync too.
-            held if held == 0 || status.filled.is_some() => {
+            0 => {
                 format!("{name} has not synced with all other members yet")
             }
             _ if is_alone => format!("{name} is the only member"),
@@ -294,7 +293,7 @@ mod tests {
         let summary_with = |fields: &str| {
             let id = Uuid::max();
             let status = format!(
-                r#"{{"cluster":"{id}","node":"{id}","name":"one","now":9,"held":8,"held_age":1,
+                r#"{{"cluster":"{id}","node":"{id}","name":"one","now":9,"held":0,"held_age":1,
                 "horizon":0,"dead_waiting":0,"clock_ahead":0,"peers":[],{fields}}}"#
             );
             let status = serde_json::from_str(&status).unwrap();

@@ -60,17 +60,12 @@ impl Review<'_> {
         Ok(stages)
     }
 
-    /// An empty apply must not overtake a check, a wait for modes, or a deployment at another site. A node of release 0.3 has
-    /// no other way to record a commit.
-    pub(super) fn kind_of_record(&self, plan: &Plan<'_>) -> Option<DeploymentKind> {
+    /// An empty apply must not overtake a check, a wait for modes, or a deployment at another site.
+    pub(super) fn kind_of_record(&self, plan: &Plan<'_>) -> DeploymentKind {
         let is_at_rest = !plan.state.current.as_ref().is_some_and(Deployment::is_unchecked)
             && plan.unfinished_narrowing().is_none()
             && (self.allowed.unreachable_sites || unreachable_sites(&plan.state.nodes).is_none());
-        if is_at_rest {
-            Some(DeploymentKind::Apply)
-        } else {
-            plan.state.records_intents().then_some(DeploymentKind::Commit)
-        }
+        if is_at_rest { DeploymentKind::Apply } else { DeploymentKind::Commit }
     }
 
     async fn commit_if_unchanged(&self, plan: &Plan<'_>) -> Result<Option<String>, Fault> {

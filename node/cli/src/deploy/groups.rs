@@ -73,8 +73,7 @@ pub(super) fn refusals(plan: &Plan<'_>, only_reads: bool) -> Vec<Diagnostic> {
     let reason = |(key, name, lookup)| match lookup {
         Lookup::Absent => Some(format!("there is no group {name} for {key}; create it first")),
         Lookup::Denied if !only_reads => Some(format!(
-            "giving {key} to the group {name} requires the scope admin:resources:update:{}, and on a node before release \
-             0.5 also admin:groups:read",
+            "giving {key} to the group {name} requires the scope admin:resources:update:{}",
             plan.prefix()
         )),
         _ => None,

@@ -25,7 +25,7 @@ impl Writer<'_> {
             let patience = left.max(PAUSE * 3);
             match roll_call::hold(self.client, prefix, &request, patience, |_| false).await {
                 Ok(later) => found = later,
-                Err(Unheld::OldNode | Unheld::Denied(_)) => return,
+                Err(Unheld::Denied(_)) => return,
                 Err(failure) => {
                     return self
                         .reporter

@@ -5,34 +5,16 @@ use kvs_client::{Client, ClientError, Delivery, Deployment};
 use super::state::managed_prefixes;
 use super::{holds, lookup};
 use crate::format::{self, shell_word};
-use crate::{CommandResult, Failure, output};
+use crate::output;
 
 /// The deployed prefixes that a rollback to a time names.
 const NAMED: usize = 10;
-
-/// Fails unless the node can record a hold.
-pub(super) fn check_hold(now: &Delivery) -> CommandResult {
-    if !now.accepts.is_some_and(|node| node.holds) {
-        return Err(Failure::new(
-            "this node runs a release before 0.5, and cannot record a hold; use a newer node, or omit --hold and stop \
-             the applies yourself.\nNothing was changed.",
-        ));
-    }
-    if !now.nodes_without_holds.is_empty() {
-        output::notice(format_args!(
-            "the hold does not stop an apply through a node before release 0.5: {}",
-            format::names(&now.nodes_without_holds)
-        ));
-    }
-    Ok(())
-}
 
 /// For a rollback or an undo without a hold of its own, which differs from the `last` apply.
 pub(super) fn note_overwriter(last: &Deployment, now: &Delivery) {
     let remedy = match now.holds().next() {
         Some(hold) => format!("{} has a hold, but only for its own values", holds::describe(hold)),
-        None if now.accepts.is_some_and(|node| node.holds) => "--hold prevents that".to_owned(),
-        None => "stop it first".to_owned(),
+        None => "--hold prevents that".to_owned(),
     };
     output::notice(format_args!("{}; {remedy}", overwriter(last)));
 }

@@ -139,9 +139,7 @@ impl<'a> Plan<'a> {
         let texts =
             self.schemas.iter().flat_map(|change| change.before.into_iter().chain([change.after]));
         let bytes: usize = texts.map(|text| text.get().len()).sum();
-        self.state.records_intents()
-            && self.schemas.len() <= MAX_ATOMIC_KEYS
-            && bytes <= MAX_ATOMIC_BYTES
+        self.schemas.len() <= MAX_ATOMIC_KEYS && bytes <= MAX_ATOMIC_BYTES
     }
 
     /// A request of this kind, with the changes of the plan if it is an apply.
@@ -149,13 +147,13 @@ impl<'a> Plan<'a> {
         let mut request = DeploymentRequest {
             id,
             previous: self.state.current.as_ref().map(|current| current.id.clone()),
-            kind: self.state.records_intents().then_some(kind),
+            kind: Some(kind),
             writer: self.state.writer.clone(),
             ..DeploymentRequest::default()
         };
         if kind == DeploymentKind::Apply {
             request.items = self.items();
-            request.stage = self.stage.name.clone().filter(|_| self.state.records_intents());
+            request.stage.clone_from(&self.stage.name);
             if self.carries_schemas() {
                 request.schemas = self
                     .schemas

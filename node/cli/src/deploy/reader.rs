@@ -18,9 +18,7 @@ use super::target::{FileValue, Source, Stage, below};
 use super::{directives, document, overrides, review, violations};
 use crate::fault::Fault;
 use crate::import::boundary::Boundary;
-use crate::import::folder::{
-    self, Context, Layer, Limits, Loaded, Naming, Patterns, ReadOptions, Request,
-};
+use crate::import::folder::{self, Layer, Limits, Loaded, Naming, Patterns, ReadOptions, Request};
 
 /// A prefix may be larger than one deployment can change. More than this is rather a wrong path.
 const LIMITS: Limits = Limits { keys: 100_000, bytes: 256 << 20 };
@@ -32,7 +30,7 @@ pub(super) struct Reader<'a> {
     manifest: &'a Manifest,
     options: ReadOptions,
     /// What all layers share.
-    context: Context,
+    shared: Layer,
     schemas: BTreeMap<&'a str, Box<RawValue>>,
     document_schemas: BTreeMap<&'a Path, Schema>,
     /// The manifest and the files of its schemas.
@@ -79,7 +77,7 @@ impl<'a> Reader<'a> {
             root,
             manifest,
             options,
-            context: Context { references: manifest.references, is_secret, ..Context::default() },
+            shared: Layer { references: manifest.references, is_secret, ..Layer::default() },
             schemas,
             document_schemas,
             excluded,
@@ -202,7 +200,6 @@ impl<'a> Reader<'a> {
             excluded: &self.excluded,
             layer: &self.rules(entry, is_member),
         };
-        let context = |part| Context { is_member, part, ..self.context.clone() };
         let selection = match &entry.select[..] {
             [] => None,
             _ if path.is_dir() => {
@@ -211,15 +208,17 @@ impl<'a> Reader<'a> {
             }
             names => {
                 let earlier: Vec<_> = directives::for_spring(earlier).map(|(_, it)| it).collect();
-                folder::select(request, context(None), names, &earlier)?
+                folder::select(request, names, &earlier)?
             }
         };
         let Some(Selection { parts, notices }) = selection else {
-            return Ok(vec![(None, folder::load(request, context(None))?)]);
+            return Ok(vec![(None, folder::load(request)?)]);
         };
         self.notes.extend(notices);
-        let load =
-            |part: Part| Ok((Some(part.clone()), folder::load(request, context(Some(part)))?));
+        let load = |part: Part| {
+            let layer = &Layer { part: Some(part.clone()), ..request.layer.clone() };
+            Ok((Some(part), folder::load(Request { layer, ..request })?))
+        };
         parts.into_iter().map(load).collect()
     }
 
@@ -270,6 +269,8 @@ impl<'a> Reader<'a> {
             is_merged: self.manifest.merges,
             secrets: self.manifest.secrets,
             advice: if self.root.is_dir() { ADVICE } else { "" },
+            is_member: is_file,
+            ..self.shared.clone()
         }
     }
 }

@@ -8,7 +8,7 @@ use super::delivery::unreachable_sites;
 use super::progress::Event;
 use super::stage::undo_request;
 use super::writer::{Writer, command_line, new_id};
-use super::{access, lookup, older_nodes, outlook, refusals, review};
+use super::{access, lookup, outlook, refusals, review};
 use crate::difference::Reveal;
 use crate::fault::Fault;
 use crate::format::shell_word;
@@ -30,8 +30,7 @@ impl Revert<'_> {
         let Deployment { prefix, id, state, .. } = target;
         if *state == DeploymentState::Undone {
             output::notice(format_args!("{id} was undone, so its values may be bad"));
-        } else if older_nodes::with_intent(self.writer.client, target.clone()).await?.is_unchecked()
-        {
+        } else if target.is_unchecked() {
             output::notice(format_args!("the values of {id} have not passed their check"));
         }
         let request = restore_request(id, format!("Roll back to {id}"));
@@ -103,10 +102,10 @@ impl Revert<'_> {
         let (client, prefix) = (self.writer.client, &subject.prefix);
         let now = client.delivery(prefix, None, true).await?;
         if self.hold {
-            outlook::check_hold(&now)?;
+            crate::release::note_old_members(client, "the hold").await;
         }
         (request.previous, request.hold) = (now.current.clone(), self.hold);
-        request.writer = now.records_writers().then(command_line);
+        request.writer = Some(command_line());
         request.message = self.message.map_or(request.message, str::to_owned);
         let preview = client.preview_deployment(prefix, &request).await;
         let preview = preview.map_err(|error| Failure::for_key(prefix, error))?;

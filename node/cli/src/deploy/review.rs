@@ -136,14 +136,7 @@ impl<'a> Review<'a> {
         }
         reasons.extend(quotas::exceeded(plans, |plan| !self.is_for_others(plan.prefix())));
         if plans.iter().any(|plan| !plan.is_empty() && self.is_for_others(plan.prefix())) {
-            let limits = if plans.iter().all(|plan| plan.state.accepts.is_some()) {
-                ""
-            } else {
-                " and the node's own limits"
-            };
-            self.reporter.notice(format!(
-                "you may only read, so the permissions to write{limits} were not checked"
-            ));
+            self.reporter.notice("you may only read, so the permissions to write were not checked");
         }
         Ok(reasons)
     }

@@ -122,7 +122,7 @@ impl<'a> Rollout<'a> {
                 return self.wait(finished, written, None).await;
             }
             Step::Check(current) => {
-                return self.check_unchanged(plan, current, written, instances).await;
+                return self.check_unchanged(current, written, instances).await;
             }
             Step::Await(current) => return self.wait(current, written, None).await,
             Step::Skip => return Ok(()),
@@ -199,30 +199,23 @@ impl<'a> Rollout<'a> {
     /// A failure undoes the stages before this one, which has nothing to undo itself.
     async fn check_unchanged(
         &self,
-        plan: &Plan<'_>,
         current: &Deployment,
         written: &Written<'_>,
         instances: Option<InstanceCheck<'_>>,
     ) -> Result<(), Stop> {
         let Some(check) = self.check else { return Ok(()) };
         self.wait(current, written, instances.as_ref()).await?;
-        // Only a node that records origins passes the result on to them.
-        let id =
-            if plan.state.records_intents() { Some(current.id.as_str()) } else { current.origin() };
-        self.run_check((check, instances), current, id.filter(|_| current.is_unchecked()))
-            .await
-            .map_err(|stop| {
-                let Stop::Undo(reason) = stop else { return stop };
-                let reason = format!(
-                    "{reason}\n{} had these values already, and keeps them.",
-                    current.prefix
-                );
-                if written.is_empty() {
-                    Stop::Leave(Fault::new(format!("{reason}\nNothing was changed.")))
-                } else {
-                    Stop::Undo(reason)
-                }
-            })
+        let id = current.is_unchecked().then_some(current.id.as_str());
+        self.run_check((check, instances), current, id).await.map_err(|stop| {
+            let Stop::Undo(reason) = stop else { return stop };
+            let reason =
+                format!("{reason}\n{} had these values already, and keeps them.", current.prefix);
+            if written.is_empty() {
+                Stop::Leave(Fault::new(format!("{reason}\nNothing was changed.")))
+            } else {
+                Stop::Undo(reason)
+            }
+        })
     }
 
     async fn write(

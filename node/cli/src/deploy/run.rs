@@ -69,10 +69,10 @@ impl Run<'_> {
         for (at, plan) in plans.iter().enumerate() {
             let is_needed = recording.iter().any(|it| it.prefix() == plan.prefix())
                 || self.ends_holds && review.must_end_holds(at, plan).await?;
-            match review.kind_of_record(plan).filter(|_| is_needed) {
-                Some(kind) => writer.record_commit((plan, kind), message, commit).await?,
-                None if plan.is_empty() => continue,
-                None => {}
+            if is_needed {
+                writer.record_commit((plan, review.kind_of_record(plan)), message, commit).await?;
+            } else if plan.is_empty() {
+                continue;
             }
             for id in &plan.state.report.ended {
                 writer.report(plan.prefix(), &Event::HoldEnded { id });

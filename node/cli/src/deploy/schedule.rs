@@ -37,8 +37,7 @@ impl<'a> Schedule<'a> {
             // The values of a stage may never have passed a check, so it is checked before any later one changes.
             let is_checked = check.is_some_and(|check| check.applies_to(plan.stage));
             let guards = is_checked && last.is_some();
-            let write =
-                || Step::Write(last.filter(|_| plan.state.records_intents()).map(last_stage));
+            let write = || Step::Write(last.map(last_stage));
             let step = match &plan.state.current {
                 Some(current) if check::resumes(check, plan) => Step::Resume(current),
                 Some(current)

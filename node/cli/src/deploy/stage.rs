@@ -5,7 +5,7 @@ use kvs_formats::diagnostic::{Diagnostic, Remedy};
 
 use super::delivery::{self, Count};
 use super::interruption::Interruption;
-use super::older_nodes::{self, Schemas};
+use super::large_schemas::Schemas;
 use super::plan::Plan;
 use super::progress::Event;
 use super::state::State;
@@ -137,9 +137,7 @@ impl Writer<'_> {
                 self.report(prefix, &Event::Undone { id, by: &undo.id });
                 self.note_kept_modes(plan, "its history has the undone values");
                 self.note_kept_schemas(deployment, &undo);
-                return Some(
-                    older_nodes::with_intent(self.client, undo.clone()).await.unwrap_or(undo),
-                );
+                return Some(undo);
             }
             Err(failure) => failure,
         };

@@ -13,7 +13,6 @@ use serde_json::value::RawValue;
 use uuid::Uuid;
 
 use super::groups::{self, Lookup};
-use super::older_nodes;
 use super::target::{Stage, name_below};
 
 pub(crate) type Values = BTreeMap<String, TreeItem>;
@@ -29,7 +28,7 @@ pub(super) struct State {
     pub(super) has_drifted: bool,
     /// The keys that are known to differ from it.
     pub(super) drifted_keys: BTreeSet<String>,
-    /// `None` for a node of release 0.3.
+    /// The limits of the node.
     pub(super) accepts: Option<DeploymentLimits>,
     /// Whether the prefix has, or may have, keys that `values` lacks.
     pub(super) has_hidden: bool,
@@ -56,7 +55,7 @@ pub(super) struct State {
     pub(super) reversals: Vec<Reversal>,
     /// What the values of the stage mean for those.
     pub(super) report: ReversalReport,
-    /// The program that deploys, if the nodes record that.
+    /// The program that deploys.
     pub(super) writer: Option<DeploymentWriter>,
 }
 
@@ -94,20 +93,15 @@ impl State {
         let prefix = &stage.prefix;
         // This comes first. A deployment after it makes the node refuse ours, whatever the values show of it.
         let delivery = client.delivery(prefix, None, true).await?;
-        let writer = writer.filter(|_| delivery.records_writers()).cloned();
         let mut nested = managed_prefixes(client, prefix).await?;
         nested.retain(|other| other != prefix);
         let mut modes = BTreeMap::new();
         for key in stage.modes.keys() {
             modes.insert(key.clone(), mode(client, key).await?);
         }
-        let current = match delivery.deployment {
-            Some(current) => Some(older_nodes::with_intent(client, current).await?),
-            None => None,
-        };
+        let current = delivery.deployment;
         let values = values(client, prefix).await?;
-        let quotas =
-            if delivery.accepts.is_some() { client.quotas(prefix).await? } else { Vec::new() };
+        let quotas = client.quotas(prefix).await?;
         Ok(Self {
             read_at: delivery.now,
             // Without a deployment, nothing would keep one of a wider prefix from deleting the values.
@@ -130,7 +124,7 @@ impl State {
             groups: groups::look_up(client, stage).await?,
             reversals: delivery.reversals,
             report: ReversalReport::default(),
-            writer,
+            writer: writer.cloned(),
         })
     }
 
@@ -149,10 +143,6 @@ impl State {
     /// The id of the deployment that first wrote the present values.
     pub(super) fn origin(&self) -> Option<&str> {
         self.current.as_ref()?.origin()
-    }
-
-    pub(super) const fn records_intents(&self) -> bool {
-        self.accepts.is_some()
     }
 
     /// Whether the caller sees a value at or below the key.

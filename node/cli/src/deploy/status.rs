@@ -6,7 +6,7 @@ use kvs_system::text::escaped;
 
 use super::delivery::{self, Count, Share};
 use super::writer::Writer;
-use super::{exit, holds, older_nodes, records};
+use super::{exit, holds, records};
 use crate::output::{self, Table};
 use crate::{CommandResult, Failure};
 
@@ -54,7 +54,6 @@ pub(super) async fn run(
 }
 
 async fn expect_checked(writer: Writer<'_>, deployment: &Deployment) -> CommandResult {
-    let deployment = older_nodes::with_intent(writer.client, deployment.clone()).await?;
     if deployment.current
         && matches!(deployment.kind(), DeploymentKind::Announcement | DeploymentKind::Barrier)
     {

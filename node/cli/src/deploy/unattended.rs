@@ -39,6 +39,10 @@ pub struct Request {
     pub permitted: Permitted,
     pub allows_mass_delete: bool,
     pub allows_wider_access: bool,
+    /// How the program names itself in the records of its deployments.
+    pub writer: Option<DeploymentWriter>,
+    /// Whether it has the files from a Secret of Kubernetes.
+    pub is_secret: bool,
 }
 
 /// The changes that a run may make.
@@ -56,57 +60,30 @@ pub enum Outcome {
     Equal { deployment: Option<String>, keys: usize, changed: bool, notices: Vec<String> },
     /// Nothing was changed. These existing keys would have been replaced or deleted.
     NotPermitted(Vec<String>),
-    /// Nothing was changed, and a person has to act.
-    Refused(String),
+    /// Nothing was changed, and a person has to act. The holds are among the reasons.
+    Refused { reasons: String, holds: Vec<Reversal> },
     /// Another run may succeed.
     Failed(String),
-}
-
-/// What the released [`Request`] has no room for.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Provider {
-    /// How the program names itself in the records of its deployments.
-    pub writer: Option<DeploymentWriter>,
-    /// Whether it has the files from a Secret of Kubernetes.
-    pub is_secret: bool,
-}
-
-/// An outcome with what the released type has no room for.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Report {
-    pub outcome: Outcome,
-    /// The holds that are among the reasons of a refusal.
-    pub holds: Vec<Reversal>,
-}
-
-impl From<Outcome> for Report {
-    fn from(outcome: Outcome) -> Self {
-        Self { outcome, holds: Vec::new() }
-    }
 }
 
 impl Request {
     /// Blocks until the run has ended. Like the command, it prints its progress.
     pub fn run(&self, folder: &Path, client: &Client) -> Outcome {
-        self.run_for(Provider::default(), folder, client).outcome
-    }
-
-    /// The same with more details in both directions.
-    pub fn run_for(&self, provider: Provider, folder: &Path, client: &Client) -> Report {
         let mut permission =
             Permission { permitted: self.permitted, has_changes: false, holds: Vec::new() };
         let mut outcome = Outcome::Failed(format!("the node has not answered within {TIMEOUT}"));
         let ended = block_on(async {
-            let applying = Box::pin(self.apply(folder, client, provider, &mut permission));
+            let applying = Box::pin(self.apply(folder, client, &mut permission));
             if let Ok(Ok(ended) | Err(ended)) = tokio::time::timeout(TIMEOUT.into(), applying).await
             {
                 outcome = ended;
             }
             Ok(())
         });
-        let outcome =
-            ended.map_or_else(|failure| Outcome::Failed(failure.to_string()), |()| outcome);
-        Report { outcome, holds: permission.holds }
+        if let Outcome::Refused { holds, .. } = &mut outcome {
+            *holds = permission.holds;
+        }
+        ended.map_or_else(|failure| Outcome::Failed(failure.to_string()), |()| outcome)
     }
 
     /// An error is an outcome that has ended the run early.
@@ -114,12 +91,10 @@ impl Request {
         &self,
         folder: &Path,
         client: &Client,
-        provider: Provider,
         permission: &mut Permission,
     ) -> Result<Outcome, Outcome> {
         let reporter = &Reporter::of_resource();
-        let target =
-            &self.read(folder, provider.is_secret, reporter).map_err(Permission::refusal)?;
+        let target = &self.read(folder, reporter).map_err(Permission::refusal)?;
         if target.has_instances() {
             reporter.notice("`instances` has no effect here, since only `kvs apply` runs checks");
         }
@@ -132,7 +107,7 @@ impl Request {
             allowed: self.allowed(),
             message: Some(&self.message),
             shows_plan: false,
-            program: provider.writer,
+            program: self.writer.clone(),
         };
         let writer = Writer { client, reporter, options: WAIT };
         let ends_holds = self.permitted == Permitted::Everything;
@@ -148,7 +123,7 @@ impl Request {
         })
     }
 
-    fn read(&self, folder: &Path, is_secret: bool, reporter: &Reporter) -> Result<Target, Fault> {
+    fn read(&self, folder: &Path, reporter: &Reporter) -> Result<Target, Fault> {
         let (prefix, name) = (parse_prefix(&self.prefix).map_err(Fault::new)?, manifest::NAME);
         let manifest = read_manifest(folder)?;
         // Nobody sees a plan here, so a forgotten manifest would silently rename the keys, and leave secrets without their modes.
@@ -162,7 +137,8 @@ impl Request {
                 "{name}: there is no key of SOPS here; remove `read.sops`, and provide decrypted files"
             )));
         }
-        let source = SourceOptions::of_one_stage(&manifest, prefix, self.stage.clone(), is_secret);
+        let source =
+            SourceOptions::of_one_stage(&manifest, prefix, self.stage.clone(), self.is_secret);
         let target =
             source.read(folder, &Git::NotInstalled, Purpose::Deployment, false, reporter)?;
         match target.stages.iter().find(|stage| stage.prefix != self.prefix) {
@@ -217,7 +193,7 @@ impl Supervisor for Permission {
     }
 
     fn refusal(reasons: Fault) -> Outcome {
-        Outcome::Refused(reasons.message(Audience::Resource))
+        Outcome::Refused { reasons: reasons.message(Audience::Resource), holds: Vec::new() }
     }
 
     async fn confirm(&self, _: &[Plan<'_>]) -> Result<(), Outcome> {

@@ -94,7 +94,7 @@ pub(super) fn parse(
         return Ok(Box::new(iter::empty()));
     }
     let remarks = remarks(above, format, &start, reading);
-    if format == Format::Env && reading.context.references == References::Expanded {
+    if format == Format::Env && reading.layer.references == References::Expanded {
         let expanded = import::expand_references(&text.read_to_text()?, most)?;
         text = TextReader::new(Cursor::new(expanded))?;
     }
@@ -120,7 +120,7 @@ fn remarks(above: &str, format: Format, start: &str, reading: &Reading) -> Vec<S
         _ => {
             let is_marked = || secret::is_marked(&reading.keys.key(above).unwrap_or_default());
             let cut = (format == Format::Env).then(|| sops::cut_passwords(start, is_marked()));
-            let differences = import::differences(format, start, reading.context.references);
+            let differences = import::differences(format, start, reading.layer.references);
             differences.into_iter().chain(cut.flatten()).map(Step::Note).collect()
         }
     }
@@ -167,7 +167,7 @@ pub(super) fn select(
     match folder.reading.layer.secrets {
         _ if folder.source(name).secret.is_none() => {}
         Secrets::Skipped => return Ok(None),
-        _ => bytes = folder.reading.context.decryptions.decrypt(name, &bytes)?,
+        _ => bytes = folder.reading.layer.decryptions.decrypt(name, &bytes)?,
     }
     let text = text::decode(&bytes)?;
     checkout_fault(&text).map_or(Ok(()), Err)?;
@@ -223,7 +223,7 @@ struct Folder {
 impl Folder {
     fn read(&self, name: &str, is_encrypted: bool) -> Result<Writes, Diagnostic> {
         let file = File::open(self.root.join(name))?;
-        if !is_encrypted && !self.reading.context.is_secret {
+        if !is_encrypted && !self.reading.layer.is_secret {
             return self.convert(name, file);
         }
         let bytes = self.bytes(file)?;
@@ -234,7 +234,7 @@ impl Folder {
             sops::check_without_key(name, &bytes)?;
             return Ok(one(Step::LeftOut { name: name.to_owned(), kind: SKIPPED_SECRET }));
         }
-        let content = self.reading.context.decryptions.decrypt(name, &bytes)?;
+        let content = self.reading.layer.decryptions.decrypt(name, &bytes)?;
         let rounded = sops::rounded(&bytes, &content).map(|notice| Ok(Step::Note(notice)));
         Ok(Box::new(rounded.into_iter().chain(self.convert_secret(name, content)?)))
     }
@@ -261,7 +261,7 @@ impl Folder {
             let notice = is_unmerged.then(|| Ok(Step::Note(NOT_MERGED.into())));
             return Ok(Box::new(notice.into_iter().chain(self.store(name, &self.bytes(file)?)?)));
         };
-        let Some(part) = self.reading.context.part.clone() else {
+        let Some(part) = self.reading.layer.part.clone() else {
             return parse(&stem, format, TextReader::new(file)?, &self.reading);
         };
         let own = part.text(&text::decode(&self.bytes(file)?)?).into_owned();
@@ -334,7 +334,7 @@ impl Folder {
 
     /// A file that is one value, as it was written.
     fn store(&self, name: &str, bytes: &[u8]) -> Result<Writes, Diagnostic> {
-        let content = Content::of_file_within(name, bytes, None).map_err(|mut invalid| {
+        let content = Content::of_file(name, bytes, None).map_err(|mut invalid| {
             invalid.cause = format!(
                 "{} (a file that is meant like this belongs in {VERBATIM_LIST})",
                 invalid.cause

@@ -18,13 +18,11 @@ use kvs_system::text::{TextReader, escaped};
 
 pub use super::files::SourceFile;
 use super::files::{self, Step, in_file, until_interrupted};
-pub(crate) use super::layer::Context;
 pub use super::layer::{Layer, Naming, Patterns};
 use super::reading::Reading;
 pub use super::reading::{Limits, ReadOptions};
 pub use super::sops::Secrets;
 use super::walk::{EMPTY_FOLDER, MOUNTED_DATA, is_machinery};
-use crate::Failure;
 use crate::fault::Fault;
 
 #[derive(Clone, Copy, Debug)]
@@ -40,21 +38,13 @@ pub struct Request<'a> {
     pub layer: &'a Layer,
 }
 
-#[derive(Clone, Debug, Default)]
-pub struct Files {
-    /// By their keys below the prefix, without a leading slash. The empty key is the prefix itself.
-    pub values: BTreeMap<String, FileValue>,
-    /// What was left out or may surprise, for [`crate::output::notice`]. Always show these.
-    pub notes: Vec<String>,
-    /// The secrets that were not decrypted.
-    pub skipped: Vec<Arc<SourceFile>>,
-}
-
-/// [`Files`] with notes that are no sentences yet.
 #[derive(Debug, Default)]
 pub(crate) struct Loaded {
+    /// By their keys below the prefix, without a leading slash. The empty key is the prefix itself.
     pub(crate) values: BTreeMap<String, FileValue>,
+    /// What was left out or may surprise. Always show these.
     pub(crate) notes: Vec<Diagnostic>,
+    /// The secrets that were not decrypted.
     pub(crate) skipped: Vec<Arc<SourceFile>>,
     /// The paths below the folder of the files and folders that are hidden, or look like leftovers.
     pub(crate) left_out: Vec<String>,
@@ -69,26 +59,13 @@ pub struct FileValue {
     pub line: u64,
 }
 
-/// Reads all values. The failure has a line for each invalid file, with its name and line number but no value.
-///
-/// A folder without values is no error here, since one of several layers may be empty. See [`Files::require_values`].
-pub fn read(request: Request<'_>) -> Result<Files, Failure> {
-    Ok(load(request, Context::default())?.into())
-}
-
-/// Reads a file as if its folder had no others, so that its name is a part of its keys.
-pub fn read_member(request: Request<'_>) -> Result<Files, Failure> {
-    Ok(load(request, Context { is_member: true, ..Context::default() })?.into())
-}
-
 /// The parts of a file that these names select. It is `None` for a secret that is not decrypted.
 pub(crate) fn select(
     request: Request<'_>,
-    context: Context,
     names: &[String],
     earlier: &[String],
 ) -> Result<Option<Selection>, Fault> {
-    let (path, reading) = (request.path, request.reading(context)?);
+    let (path, reading) = (request.path, request.reading()?);
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let in_file = |diagnostic: Diagnostic| diagnostic.in_file(path.to_string_lossy());
     let selection = files::select(path.parent().unwrap_or(path), &name, reading, names, earlier);
@@ -98,15 +75,17 @@ pub(crate) fn select(
     }))
 }
 
-/// As [`read`] or [`read_member`].
-pub(crate) fn load(request: Request<'_>, context: Context) -> Result<Loaded, Fault> {
+/// Reads all values. The fault has a line for each invalid file, with its name and line number but no value.
+///
+/// A folder without values is no error here, since one of several layers may be empty.
+pub(crate) fn load(request: Request<'_>) -> Result<Loaded, Fault> {
     let Request { path, limits, excluded, layer, .. } = request;
-    let (is_member, reading) = (context.is_member, request.reading(context)?);
+    let reading = request.reading()?;
     let name = path.display().to_string();
     let prefix = reading.keys.key_above();
     let mut collector = Collector::new(prefix, limits);
     let unreadable = |error| Fault::new(format!("cannot read {name}: {}", Diagnostic::from(error)));
-    let folder = if is_member {
+    let folder = if layer.is_member {
         path.parent().map(|folder| (folder, path.file_name()))
     } else {
         path.is_dir().then_some((path, None))
@@ -137,26 +116,9 @@ pub(crate) fn load(request: Request<'_>, context: Context) -> Result<Loaded, Fau
 }
 
 impl Request<'_> {
-    fn reading(&self, context: Context) -> Result<Reading, Fault> {
+    fn reading(&self) -> Result<Reading, Fault> {
         let plain = Reading::new(self.options.clone(), self.prefix.to_owned(), Some(self.limits))?;
-        Ok(Reading { layer: self.layer.clone(), context, ..plain })
-    }
-}
-
-impl From<Loaded> for Files {
-    fn from(Loaded { values, notes, skipped, .. }: Loaded) -> Self {
-        Self { values, notes: notes.iter().map(Diagnostic::to_string).collect(), skipped }
-    }
-}
-
-impl Files {
-    /// Refuses a result without values, which usually means that `path` is the wrong folder.
-    pub fn require_values(self, path: &Path) -> Result<Self, Failure> {
-        if !self.values.is_empty() {
-            return Ok(self);
-        }
-        let reason = format!("{} has no values; check the path", path.display());
-        Err(Failure::new([vec![reason], self.notes].concat().join("\n")))
+        Ok(Reading { layer: self.layer.clone(), ..plain })
     }
 }
 

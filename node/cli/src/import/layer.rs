@@ -20,11 +20,6 @@ pub struct Layer {
     pub secrets: Secrets,
     /// What follows the errors of files that are no secrets.
     pub advice: &'static str,
-}
-
-/// The rest of what a deployment knows about a layer. [`Layer`] is released, and cannot get further fields.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Context {
     /// Whether the layer is a file that is read as if its folder had no others, so that its name is a part of its keys.
     pub(crate) is_member: bool,
     /// The only part of that file that is read.

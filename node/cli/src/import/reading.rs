@@ -7,7 +7,7 @@ use kvs_formats::import::{Decimal, Format, Keys, Options, Rename};
 
 use super::caveat::Caveat;
 use super::files::Step;
-use super::layer::{Context, Layer};
+use super::layer::Layer;
 use crate::fault::Fault;
 
 /// Options that say how files become keys and values.
@@ -94,7 +94,6 @@ pub(super) struct Reading {
     /// Only a strict reading has limits. It refuses what an import only warns about, since its result replaces a prefix.
     pub(super) limits: Option<Limits>,
     pub(super) layer: Layer,
-    pub(super) context: Context,
     pub(super) caveat: Option<Caveat>,
 }
 
@@ -118,7 +117,6 @@ impl Reading {
             follows_links: follow_links,
             limits,
             layer: Layer::default(),
-            context: Context::default(),
             caveat,
         })
     }

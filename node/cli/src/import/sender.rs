@@ -36,8 +36,6 @@ type Current = Option<Result<Vec<BatchResult>, ClientError>>;
 #[derive(Debug)]
 pub(super) struct Sender {
     counts: Counts,
-    /// Flags that the node did not take.
-    pub(super) lost_flags: u64,
     /// Whether a dry run could not ask the node about its writes.
     pub(super) is_unchecked: bool,
     pub(super) expiry_warning: Option<String>,
@@ -71,7 +69,6 @@ impl Sender {
         let (counts, changes) = Default::default();
         Self {
             counts,
-            lost_flags: 0,
             is_unchecked: false,
             expiry_warning: None,
             client,
@@ -229,14 +226,14 @@ impl Sender {
         outcomes
     }
 
-    /// Asks the node which writes it would refuse. Returns nothing if it is too old for that, or if the caller may only
-    /// read: such a dry run is still useful.
+    /// Asks the node which writes it would refuse. Returns nothing if the caller may only read, since such a dry run
+    /// is still useful.
     async fn check(&mut self, writes: Vec<Write>) -> Result<Vec<BatchOutcome>, ClientError> {
         if self.is_unchecked {
             return Ok(Vec::new());
         }
         match self.client.check_batch(writes.into_iter().map(Write::into_item).collect()).await {
-            Err(error) if matches!(error.status(), Some(400 | 401 | 403)) => {
+            Err(error) if matches!(error.status(), Some(401 | 403)) => {
                 self.is_unchecked = true;
                 Ok(Vec::new())
             }
@@ -271,8 +268,7 @@ impl Sender {
         let client = &self.client;
         let flagged = stream::iter(flagged).map(|write| write.put(client));
         let flagged: Vec<_> = flagged.buffered(CONCURRENT_WRITES).try_collect().await?;
-        self.lost_flags += flagged.iter().filter(|(_, keeps_flags)| !keeps_flags).count() as u64;
-        let mut flagged = flagged.into_iter().map(|(outcome, _)| outcome);
+        let mut flagged = flagged.into_iter();
         let mut others = others.into_iter().map(|result| result.outcome);
         let next = |has_flags| if has_flags { flagged.next() } else { others.next() };
         Ok(has_flags.into_iter().filter_map(next).collect())
@@ -407,20 +403,16 @@ impl Write {
         BatchItem::Put { key, value, ttl, if_match, if_none_match }
     }
 
-    /// Writes the value with its flags. Returns whether the node took them: earlier releases refuse them with 400.
-    async fn put(self, client: &Client) -> Result<(BatchOutcome, bool), ClientError> {
+    /// Writes the value with its flags.
+    async fn put(self, client: &Client) -> Result<BatchOutcome, ClientError> {
         let Self { key, value, options, flags, .. } = self;
-        let written = client.put_with_flags(&key, value.clone(), &options, flags).await;
-        let is_refused = written.as_ref().is_err_and(|error| error.status() == Some(400));
-        let written =
-            if is_refused { client.put_with(&key, value, &options).await } else { written };
-        match written {
-            Ok(written) => Ok((BatchOutcome::Written(written), !is_refused)),
+        match client.put_with_flags(&key, value, &options, flags).await {
+            Ok(written) => Ok(BatchOutcome::Written(written)),
             // Errors of this key alone, as in the results of a batch.
             Err(ClientError::Problem(problem))
                 if matches!(problem.status, 400 | 403 | 404 | 409 | 412 | 413 | 422) =>
             {
-                Ok((BatchOutcome::Failed { problem: *problem }, true))
+                Ok(BatchOutcome::Failed { problem: *problem })
             }
             Err(error) => Err(error),
         }

@@ -4,14 +4,12 @@ use std::fmt;
 use std::time::Duration;
 
 use kvs_client::{
-    Client, ClientError, ErrorCode, Instance, InstanceState, RefusalReason, RollCall,
-    RollCallRequest,
+    Client, ClientError, Instance, InstanceState, RefusalReason, RollCall, RollCallRequest,
 };
 use kvs_system::text::escaped;
 use kvs_system::time::{Clock as _, SystemClock};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::failure::is_unknown_request;
 use crate::{Failure, format};
 
 /// How long a roll call waits for nodes and instances that do not answer.
@@ -24,7 +22,6 @@ const NAMED: usize = 10;
 /// Why a roll call has not begun.
 #[derive(Debug)]
 pub(crate) enum Unheld {
-    OldNode,
     /// The caller has no user, or lacks the scope.
     Denied(Failure),
     /// A later attempt may succeed.
@@ -34,7 +31,6 @@ pub(crate) enum Unheld {
 impl Unheld {
     pub(crate) fn into_failure(self) -> Failure {
         match self {
-            Self::OldNode => Failure::new(self.to_string()),
             Self::Denied(failure) | Self::Failed(failure) => failure,
         }
     }
@@ -43,9 +39,6 @@ impl Unheld {
 impl fmt::Display for Unheld {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::OldNode => {
-                f.write_str("the node is too old to ask instances, which needs release 0.5")
-            }
             Self::Denied(failure) | Self::Failed(failure) => failure.fmt(f),
         }
     }
@@ -53,11 +46,7 @@ impl fmt::Display for Unheld {
 
 impl From<ClientError> for Unheld {
     fn from(error: ClientError) -> Self {
-        if error.code() == Some(ErrorCode::MethodNotAllowed)
-            || error.problem().is_some_and(is_unknown_request)
-        {
-            Self::OldNode
-        } else if matches!(error.status(), Some(401 | 403)) {
+        if matches!(error.status(), Some(401 | 403)) {
             Self::Denied(error.into())
         } else {
             Self::Failed(error.into())
@@ -143,11 +132,7 @@ pub(crate) fn reason(instance: &Instance) -> String {
 pub(crate) fn lacking_nodes(found: &RollCall) -> Option<String> {
     let lacking = found.nodes.iter().filter(|node| node.uptime.is_none());
     let named = lacking.clone().take(NAMED).map(|node| {
-        let cause = if node.reachable {
-            "it lags behind, or is older than 0.5"
-        } else {
-            "it cannot be reached"
-        };
+        let cause = if node.reachable { "it lags behind" } else { "it cannot be reached" };
         let is_shared = found.nodes.iter().filter(|other| other.name == node.name).count() > 1;
         let hint =
             if is_shared { "; several members have this name, see `kvs member list`" } else { "" };

@@ -77,16 +77,10 @@ pub(super) async fn sign_in(
 }
 
 async fn exchange(node: &Client, request: &SignInRequest) -> Result<String, ClientError> {
-    let token = match node.sign_in(request).await {
-        // Nodes up to 0.4 refuse the unknown member before they use the code.
-        Err(error) if error.status() == Some(422) => {
-            node.sign_in(&SignInRequest { login: false, ..request.clone() }).await?.token
-        }
-        signed_in => signed_in?.token,
-    };
+    let token = node.sign_in(request).await?.token;
     if login_id(&token).is_none() {
         output::notice(
-            "the node runs an earlier release or refuses writes, so you get the provider's token, which may expire soon",
+            "the node refuses writes, so you get the provider's token, which may expire soon",
         );
     }
     Ok(token)

@@ -9,6 +9,7 @@ use tokio::time::timeout;
 
 use super::{Address, READ_TIMEOUT, Remote};
 use crate::failure::Failure;
+use crate::release;
 
 /// How long to wait for the response of a node before the next one is tried.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -29,9 +30,13 @@ impl Remote {
     }
 
     /// As [`Self::client`], for commands whose requests belong together and depend on one node, such as on its backups or on
-    /// what it knows of the past.
+    /// what it knows of the past. It fails for a node that is too old. Other commands are not worth that round trip, since such
+    /// a node refuses those that it does not know.
     pub(crate) async fn fixed_client(&self, environment: &Environment) -> Result<Client, Failure> {
-        self.client_in_session(&self.address(environment).await?, environment)
+        let client = self.connect(&self.address(environment).await?, environment)?;
+        release::check(&client).await?;
+        self.saved_session(environment).resume(&client);
+        Ok(client)
     }
 
     /// A client for commands about the members, which people need most while a node is frozen. Of several nodes, it uses the

@@ -243,7 +243,7 @@ test("an import is one entry with its values, which is rolled back as a whole", 
   await close(page);
 });
 
-test("links to the former tabs show what they did, and a lone key follows its changes", async () => {
+test("a link can show one key alone, and a lone key follows its changes", async () => {
   node.kvs("put", "both", "1");
   node.kvs("put", "both/below", "2");
   const page = await open(node, "#/keys/both?tab=timeline");

@@ -239,8 +239,8 @@ impl<H: Host> Mirror<H> {
 
     async fn send(&mut self, entries: Vec<Entry>, listed: Vec<u64>) -> Result<Vec<Outcome>, Fault> {
         let (count, now) = (entries.len(), self.moment());
-        let reported = self.reported.as_ref().and_then(|reported| reported.at);
-        let ticket = History::begin_push(&mut self.state, reported, listed, &now);
+        let reported = self.reported.as_ref().map_or_default(|reported| reported.at);
+        let ticket = Some(History::begin_push(&mut self.state, reported, listed, &now));
         self.save().await?;
         let response = self.host.call(Request::Write(Push { entries, ticket })).await?;
         History::end_push(&mut self.state, response, count, &now)

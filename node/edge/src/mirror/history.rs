@@ -73,9 +73,9 @@ pub(super) struct Moment {
 pub(super) struct History {
     started: UnixMillis,
     /// The gap before this start, which never ends, with the [`State::delivered_up_to`] of its beginning. A delivered key that has
-    /// changed then shows a fork without a receipt, which a partition of the hub or a node of release 0.2 can lose.
+    /// changed then shows a fork without a receipt, which a partition of the hub can lose.
     downtime: Option<(Gap, Timestamp)>,
-    /// The hub's timestamp of the first report since the start, if it keeps receipts.
+    /// The hub's timestamp of the first report since the start.
     first_report: Option<UnixMillis>,
     /// The uptime at which another store last pushed under this name.
     clone_seen: Option<Duration>,
@@ -98,14 +98,23 @@ impl History {
         (uptime < self.clone_seen? + CLONE_WARNING).then(|| CLONED.to_owned())
     }
 
-    /// Returns whether the pushed prefixes must be compared. Call it before the state has the new contact.
-    pub(super) fn note_report(&mut self, state: &mut State, hub: &Welcome, at: &Moment) -> bool {
+    /// Returns whether the pushed prefixes must be compared. `now` is the hub's timestamp of the report. Call it before the
+    /// state has the new contact.
+    pub(super) fn note_report(
+        &mut self,
+        state: &mut State,
+        hub: &Welcome,
+        now: UnixMillis,
+        at: &Moment,
+    ) -> bool {
         if let Some((gap, _)) = &mut self.downtime
             && gap.until == UnixMillis::default()
         {
-            gap.until = hub.received.unwrap_or(hub.time);
+            gap.until = now;
         }
-        let Some(now) = hub.received.filter(|_| !hub.is_replaced) else { return false };
+        if hub.is_replaced {
+            return false;
+        }
         let pushes_keys = state.status.in_direction(Direction::Push).next().is_some();
         if self.first_report.is_none() && pushes_keys {
             self.first_report = Some(now);
@@ -183,22 +192,20 @@ impl History {
         (state.pushes.forks, state.pushes.hub_went_back) = (Vec::new(), None);
     }
 
-    /// Save the state before the push is sent. A hub of an earlier release has not `reported` a time, and gets no ticket.
+    /// Save the state before the push is sent.
     pub(super) fn begin_push(
         State { pushes, journal, .. }: &mut State,
-        reported: Option<UnixMillis>,
+        reported: UnixMillis,
         listed: Vec<u64>,
         at: &Moment,
-    ) -> Option<Ticket> {
+    ) -> Ticket {
         journal.unanswered = Some(pushes.agreed);
-        reported.map(|reported| {
-            // With the hub's time, no number is used twice even if both stores go back.
-            let number = pushes.known.max(journal.last_number()).max(reported.0).saturating_add(1);
-            let id = PushId { node: at.node, run: at.run.id, number };
-            journal.note(id, &pushes.forks);
-            let (runs, gaps) = (pushes.runs.unsent(&at.journals), pushes.gaps.clone());
-            Ticket { id, after: pushes.known, reported, runs, gaps, listed }
-        })
+        // With the hub's time, no number is used twice even if both stores go back.
+        let number = pushes.known.max(journal.last_number()).max(reported.0).saturating_add(1);
+        let id = PushId { node: at.node, run: at.run.id, number };
+        journal.note(id, &pushes.forks);
+        let (runs, gaps) = (pushes.runs.unsent(&at.journals), pushes.gaps.clone());
+        Ticket { id, after: pushes.known, reported, runs, gaps, listed }
     }
 
     /// Takes the answer to a push of `count` keys.
@@ -211,7 +218,6 @@ impl History {
         let (unsent, number) = (&began.journals[&began.node], journal.last_number());
         journal.unanswered = unsent.unanswered;
         match response {
-            Response::Write(outcomes) if outcomes.len() == count => Ok(outcomes),
             Response::Received(outcomes, now) if outcomes.len() == count => {
                 (pushes.receipt, pushes.known, pushes.agreed) = (number, number, now);
                 pushes.runs.note_sent(&began.journals);

@@ -194,6 +194,12 @@ pub enum Fault {
          prefixes, and join again"
     )]
     OtherStore,
+    #[error(
+        "the hub runs a release that is too old for this edge; upgrade the hub to {oldest} or later, and \
+         the edge continues with its keys and pending writes",
+        oldest = kvs_types::release::OLDEST
+    )]
+    HubTooOld,
 }
 
 #[derive(Clone, Debug, Default)]

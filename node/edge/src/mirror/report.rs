@@ -28,7 +28,7 @@ pub(super) struct Reported {
     /// The uptime of this one.
     sent: Duration,
     /// [`Welcome::received`].
-    pub(super) at: Option<UnixMillis>,
+    pub(super) at: UnixMillis,
     /// The same, until another report is sent. The hub may save one whose answer is lost.
     last_attempt: Option<UnixMillis>,
     is_reassigned: bool,
@@ -57,9 +57,7 @@ impl<H: Host> Mirror<H> {
         // Without an obstacle, the edge is current in a moment, which is not worth two reports.
         let unverified = if self.obstacle().is_some() { self.unverified() } else { Vec::new() };
         let profile = Profile { unverified, ..self.profile() };
-        // A hub of release 0.2 keeps none.
-        let has_new_profile = self.reported.as_ref().is_none_or(|last| last.at.is_some())
-            && self.profile_at_hub.as_ref() != Some(&profile);
+        let has_new_profile = self.profile_at_hub.as_ref() != Some(&profile);
         let is_fresh = |last: &Reported| uptime < last.due && last.error == error;
         if !has_new_profile && self.reported.as_ref().is_some_and(is_fresh) {
             return Ok(());
@@ -81,7 +79,8 @@ impl<H: Host> Mirror<H> {
             self.state.note_loss_at_hub();
         }
         let Response::Report(hub) = response? else { return Err(unexpected()) };
-        self.learn_from(&hub).await?;
+        let received = hub.received.ok_or(Fault::HubTooOld)?;
+        self.learn_from(&hub, received).await?;
         let (now, status) = (self.host.now(), &mut self.state.status);
         status.last_contact = Some(now.0);
         status.error.clone_from(&report.error);
@@ -98,8 +97,8 @@ impl<H: Host> Mirror<H> {
         self.reported = Some(Reported {
             due: if has_news || owes_profile { uptime } else { uptime + interval },
             sent: uptime,
-            at: hub.received,
-            last_attempt: hub.received,
+            at: received,
+            last_attempt: Some(received),
             is_reassigned: false,
             max_value: hub.max_value,
             has_backlog: report.pending_writes > 0
@@ -116,7 +115,7 @@ impl<H: Host> Mirror<H> {
         self.save().await
     }
 
-    async fn learn_from(&mut self, hub: &Welcome) -> Result<(), Fault> {
+    async fn learn_from(&mut self, hub: &Welcome, received: UnixMillis) -> Result<(), Fault> {
         let now = if hub.assignment.is_some() { Some(self.host.separate().await?) } else { None };
         self.state.learn_filled(hub, now.map(Timestamp::at));
         if hub.is_restored || hub.is_replaced {
@@ -134,7 +133,7 @@ impl<H: Host> Mirror<H> {
             self.confirm_again();
         }
         let now = self.moment();
-        if self.history.note_report(&mut self.state, hub, &now) {
+        if self.history.note_report(&mut self.state, hub, received, &now) {
             self.compare_pushed();
         }
         if let Some(assignment) = hub.assignment.clone() {
@@ -173,7 +172,7 @@ impl<H: Host> Mirror<H> {
             && prefixes.all(|(at, phase)| at.direction == Direction::Push || phase.is_compared())
     }
 
-    /// `None` while the hub would only repeat that it has another assignment. A node of release 0.2 ignores it.
+    /// `None` while the hub would only repeat that it has another assignment.
     pub(super) fn stamp_to_watch(&self) -> Option<u32> {
         let reported = self.reported.as_ref()?;
         (!reported.is_reassigned).then_some(self.state.grants.stamp)

@@ -34,7 +34,7 @@ pub(super) struct Held {
     has_news: bool,
     /// The uptime at which the wait ends, and why it does not get on.
     stall: Option<(Duration, &'static str)>,
-    /// Whether the last answer was [`Settlement::Unproven`]. Only a hub that sends this ends a wait once it has proof.
+    /// Whether the last answer was [`Settlement::Unproven`]. The hub then ends a wait once it has proof.
     awaits_proof: bool,
     /// Whether the hub has put off the last comparison.
     pub(super) is_hub_busy: bool,
@@ -84,7 +84,7 @@ impl<H: Host> Mirror<H> {
         self.hold(entries).await?;
         self.held.awaits_proof = settlement == Some(Settlement::Unproven);
         let obstacle = match settlement {
-            // An older hub proves nothing, so there is nothing to wait for.
+            // Such an answer is empty, and the edge has held nothing.
             None => return self.write_whole().await.map(|_| false),
             Some(Settlement::Whole) if !self.has_gap() => {
                 let is_current = self.write_whole().await?;

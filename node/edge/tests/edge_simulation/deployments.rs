@@ -9,10 +9,10 @@ use crate::world::{DAY, Edge, PULLED, PUSHED, Simulation, World};
 const MIB: usize = 1 << 20;
 
 /// The second edge pulls two parts of the deployed prefix.
-fn start(seed: u64, is_hub_old: bool) -> Simulation {
+fn start(seed: u64, omits_settlements: bool) -> Simulation {
     let mut simulation = Simulation::new(seed);
     let pulled = &["catalog/a", "catalog/b"];
-    simulation.world().is_hub_old = is_hub_old;
+    simulation.world().omits_settlements = omits_settlements;
     simulation.world().edges[1] = Edge { invited: pulled, pulled, ..Edge::new(1, PUSHED[1]) };
     simulation.restart_alone(1, 0);
     simulation
@@ -26,14 +26,14 @@ pub(crate) fn trial(seed: u64) {
     assert_eq!(count_halves(seed, false), 0, "half of a deployment, and no warning");
 }
 
-/// A hub of release 0.2 marks no answer, so the edge writes each as it comes.
+/// If the hub marks no answer, the edge writes each as it comes.
 #[test]
 fn the_same_check_finds_halves_if_nothing_is_held_back() {
     assert!((0..5).filter(|seed| count_halves(*seed, true) > 0).count() >= 4);
 }
 
-fn count_halves(seed: u64, is_hub_old: bool) -> usize {
-    let mut simulation = start(seed, is_hub_old);
+fn count_halves(seed: u64, omits_settlements: bool) -> usize {
+    let mut simulation = start(seed, omits_settlements);
     let keys = 4 + simulation.world().below(40);
     let data = Bytes::from(vec![0; if seed % 8 == 7 { MIB } else { 1 }]);
     for _ in 0..2 {
@@ -44,7 +44,10 @@ fn count_halves(seed: u64, is_hub_old: bool) -> usize {
         let last = simulation.world().deploy(0, Vec::new());
         simulation.repair();
         let confirmed = &simulation.world().deployments.confirmed;
-        assert!(is_hub_old || confirmed.values().eq(&[last; 2]), "{confirmed:?} lack {last}");
+        assert!(
+            omits_settlements || confirmed.values().eq(&[last; 2]),
+            "{confirmed:?} lack {last}"
+        );
     }
     simulation.world().deployments.silent_halves
 }

@@ -70,9 +70,7 @@ impl World {
             lacks_profile: false,
             lacks_confirmation: false,
         };
-        let Some(Known(known, profile, number)) = report.known.filter(|_| !self.is_hub_old) else {
-            return welcome;
-        };
+        let Known(known, profile, number) = report.known.unwrap();
         let kept = self.profiles.remove(&edge);
         if report.profile.is_some() || kept == Some(profile) {
             self.profiles.insert(edge, profile);
@@ -81,7 +79,9 @@ impl World {
             welcome.lacks_profile = true;
         }
         let ([report_key, receipt_key], grant) = (self.record_keys(edge), self.edges[edge].grant());
-        self.hub.save(at, &report_key, &time, time.0);
+        if !self.drops_reports {
+            self.hub.save(at, &report_key, &time, time.0);
+        }
         let node = &self.hub.nodes[at];
         let filled =
             grant.push.iter().filter(|prefix| !node.values(prefix).is_empty()).cloned().collect();
@@ -127,7 +127,7 @@ impl World {
             self.check_confirmation(edge, confirmation);
         }
         let mut changes = self.changes(at, &follow.prefixes, follow.after.as_deref())?;
-        if self.is_hub_old {
+        if self.omits_settlements {
             return Ok(changes);
         }
         let node = &self.hub.nodes[at];
@@ -155,7 +155,7 @@ impl World {
     ) -> Result<Changes, Fault> {
         let (mut keys, cursor) = self.hub.changes(at, after).ok_or(Fault::Reset)?;
         keys.retain(|key| prefixes.iter().any(|prefix| is_within(key, prefix)));
-        let cut = after.filter(|_| !self.is_hub_old).and_then(|from| self.cut(at, from, &mut keys));
+        let cut = after.and_then(|from| self.cut(at, from, &mut keys));
         let mut changes =
             Changes { more: cut.is_some(), cursor: cut.unwrap_or(cursor), ..Changes::default() };
         for prefix in prefixes {
@@ -167,10 +167,8 @@ impl World {
                 let entry = self.hub.nodes[at].entry(key);
                 if is_within(prefix, "shops") || is_within(prefix, "logs") {
                     changes.echoes.push((key.clone(), entry.hash()));
-                } else if changes.entries.len() < self.page || !self.is_hub_old {
-                    changes.entries.push(entry);
                 } else {
-                    changes.keys.push(entry.key);
+                    changes.entries.push(entry);
                 }
             }
         }

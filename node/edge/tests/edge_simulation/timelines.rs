@@ -169,24 +169,23 @@ fn a_backup_with_writes_that_were_never_pushed_wins_against_the_hub() {
 }
 
 #[test]
-fn without_receipts_a_clone_is_reported_and_neither_copy_loses_its_value() {
+fn a_second_writer_that_leaves_no_receipt_is_reported_and_neither_value_is_lost() {
     play(|simulation| {
-        simulation.world().is_hub_old = true;
-        simulation.restart_alone(0, 0);
-        let (mut clone, other) = (Edge::new(1, PUSHED[0]), Some(Content::default()));
-        clone.store.write(0, STOCK, other.clone(), simulation.world().tick());
-        simulation.world().edges.push(clone);
-        simulation.start(2, 0);
-        simulation.settle();
-        simulation.mirrors.remove(&(2, 0));
-        let mut world = simulation.world();
-        let paused = world.edges.iter().map(|edge| &edge.saved.0).find(|state| {
-            state.status.error.as_ref().is_some_and(|error| error.contains("a second writer"))
-        });
-        let paused = paused.unwrap();
-        assert!(paused.status.events.iter().any(|event| event.text.contains("a second writer")));
+        simulation.world().hub.nodes.truncate(1);
+        let other = Some(Content::default());
+        for _ in 0..4 {
+            let now = simulation.world().tick();
+            simulation.world().hub.write(0, STOCK, other.clone(), now);
+            (0..100).for_each(|_| simulation.advance(100));
+        }
+        let world = simulation.world();
+        let (paused, is_about_it) =
+            (&world.edges[0].saved.0, |text: &str| text.contains("a second writer"));
+        assert!(paused.status.error.as_deref().is_some_and(is_about_it));
+        assert!(paused.status.events.iter().any(|event| is_about_it(&event.text)));
         assert_eq!(paused.pushed_up_to, Timestamp::MIN, "all its keys count as pending");
-        assert_eq!(world.edges.pop().unwrap().store.nodes[0].entry(STOCK).content, other);
+        assert_eq!(world.hub.nodes[0].entry(STOCK).content, other);
+        assert_eq!(world.edges[0].store.nodes[0].entry(STOCK).content, world.ledger[STOCK]);
     });
 }
 
@@ -416,7 +415,7 @@ fn pulled_keys_are_stale_during_a_short_outage_and_fresh_as_soon_as_the_hub_answ
         simulation.world().hub.nodes.truncate(1);
         simulation.world().edges[1].is_offline = true;
         // Without reports in the hub's log, nothing ends a wait early.
-        simulation.world().is_hub_old = true;
+        simulation.world().drops_reports = true;
         assert!(becomes(simulation, true, 70));
         assert!(becomes(simulation, false, 10));
     });

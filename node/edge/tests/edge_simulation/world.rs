@@ -28,8 +28,10 @@ pub(crate) const DAY: u64 = 86_400_000;
 pub(crate) struct World {
     pub(crate) random: StdRng,
     pub(crate) now: u64,
-    /// Whether the hub is of release 0.2, without assignments and receipts.
-    pub(crate) is_hub_old: bool,
+    /// Whether the hub saves no reports, like a node that refuses writes.
+    pub(crate) drops_reports: bool,
+    /// A defect that shows what the settlements of the hub prevent.
+    pub(crate) omits_settlements: bool,
     pub(crate) hub: Store,
     pub(crate) edges: Vec<Edge>,
     /// The share of requests that fail, before or after the hub has them.
@@ -190,7 +192,8 @@ impl Simulation {
         let mut random = StdRng::seed_from_u64(seed);
         let world = World {
             now: 100 * DAY,
-            is_hub_old: false,
+            drops_reports: false,
+            omits_settlements: false,
             hub: Store::new(random.random_range(1..=3)),
             edges: vec![Edge::new(1, PUSHED[0]), Edge::new(random.random_range(1..=3), PUSHED[1])],
             loss: 0.0,

@@ -3,7 +3,7 @@ use proptest::prelude::*;
 use serde_json::{Value as Json, json};
 
 use super::*;
-use crate::import::read_document;
+use crate::import;
 
 fn document(syntax: Syntax, keys: &[(&str, &str)]) -> String {
     let mut document = Document::new(Vec::new(), syntax);
@@ -83,7 +83,8 @@ proptest! {
     #[test]
     fn exported_yaml_is_read_back(value in any_json()) {
         let written = document::yaml(&value.to_string());
-        let read: Json = serde_json::from_str(&read_document(&written).unwrap()).unwrap();
+        let read = import::Syntax::Yaml.convert(&written, 0).unwrap();
+        let read: Json = serde_json::from_str(read.get()).unwrap();
         prop_assert_eq!(read, value, "{}", written);
     }
 }

@@ -37,7 +37,7 @@ pub use self::position::Position;
 pub use self::stored::{Syntax, checkout_fault, first_repeated_name};
 pub use self::table::Decimal;
 pub use self::variables::{References, expand_references, referrers};
-pub use self::yaml::{is_empty_yaml, old_boolean};
+pub use self::yaml::is_empty_yaml;
 use kvs_system::text::TextReader;
 
 use crate::diagnostic::Diagnostic;
@@ -227,12 +227,4 @@ fn checked(mut entries: Items<'_>) -> Items<'_> {
     let mut is_over = false;
     let rest = entries.take_while(move |found| !std::mem::replace(&mut is_over, found.is_err()));
     Box::new(first.into_iter().chain(rest))
-}
-
-/// Reads one YAML document as JSON.
-#[cfg(test)]
-pub fn read_document(text: &str) -> Result<String, String> {
-    let mut documents =
-        yaml::read(text, yaml::Rules::Document, None).map_err(|it| it.to_string())?;
-    documents.pop().map(|(_, json)| json.get().to_owned()).ok_or_else(|| "empty".to_owned())
 }

@@ -128,9 +128,9 @@ mod tests {
     #[test]
     fn an_invalid_name_comes_with_its_remedy() {
         assert!(key("_internal/lock", "", &[]).contains("begin with '_'"));
-        let advice = |name| Keys::advice(name);
-        assert_eq!(advice("a/_internal/lock").as_deref(), Some("--rename _internal=internal"));
-        assert_eq!(advice("a/_").as_deref(), Some("--rename _=NAME"));
-        assert_eq!(advice("a\u{7}"), None);
+        let rename = |rule: &str| Some(Remedy::Rename(rule.to_owned()));
+        assert_eq!(Keys::remedy("a/_internal/lock"), rename("_internal=internal"));
+        assert_eq!(Keys::remedy("a/_"), rename("_=NAME"));
+        assert_eq!(Keys::remedy("a\u{7}"), None);
     }
 }

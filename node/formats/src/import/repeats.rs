@@ -29,15 +29,12 @@ impl Repeats {
     /// Returns whether the diagnostic is the first of its cause, and so is to be shown.
     pub fn admits(&mut self, Diagnostic { place, cause, .. }: &Diagnostic) -> bool {
         let [file, line, key] = place.parts();
-        self.add_at(file.or(key).or(line).unwrap_or_default(), place.key.as_deref(), cause)
-    }
-
-    pub(super) fn add_at(&mut self, place: String, name: Option<&str>, reason: &str) -> bool {
+        let (name, place) = (place.key.as_deref(), file.or(key).or(line).unwrap_or_default());
         let is_general = |word: &&str| {
             Some(word.trim_matches(['"', '`', ':', ',', ';'])) != name
                 && !word.contains(|c: char| c.is_ascii_digit())
         };
-        let words: String = reason.split(' ').filter(is_general).collect();
+        let words: String = cause.split(' ').filter(is_general).collect();
         if let Some(cause) = self.causes.iter_mut().find(|cause| cause.words == words) {
             cause.repeats += 1;
             cause.places.extend((cause.repeats <= MAX_PLACES).then_some(place));
@@ -83,15 +80,16 @@ mod tests {
     #[test]
     fn a_cause_is_shown_once_whatever_its_lines_and_keys_are() {
         let mut repeats = Repeats::default();
-        assert!(repeats.add("line 1, column 7: expected value"));
-        for (line, key) in ('a'..='h').enumerate() {
-            let message = format!("line {line}: key {key}: 403: you may not write {key}");
-            assert_eq!(repeats.add(&message), key == 'a');
+        let syntax = |line| Diagnostic::new("expected value").at_line(line);
+        assert!(repeats.admits(&syntax(1)));
+        for (line, key) in (1..).zip('a'..='h') {
+            let denial = Diagnostic::new(format!("403: you may not write {key}"));
+            assert_eq!(repeats.admits(&denial.at_line(line).of_key(key.to_string())), key == 'a');
         }
-        assert!(repeats.add("line 9: key i: its value is not base64"));
-        assert!(!repeats.add("line 10, column 2: expected value"));
+        assert!(repeats.admits(&Diagnostic::new("its value is not base64").at_line(9).of_key("i")));
+        assert!(!repeats.admits(&syntax(10)));
         let summary = [
-            "the message about line 1, column 7 applies to 1 more: line 10, column 2",
+            "the message about line 1 applies to 1 more: line 10",
             "the message about key a applies to 7 more: key b, key c, key d, key e, key f, …",
         ];
         assert_eq!(repeats.summary(), summary);
@@ -108,7 +106,8 @@ mod tests {
     #[test]
     fn only_the_first_causes_are_shown() {
         let mut repeats = Repeats::default();
-        let shown = ('a'..='z').filter(|field| repeats.add(&format!("unknown field {field}")));
+        let shown =
+            ('a'..='z').filter(|field| repeats.admits(&format!("unknown field {field}").into()));
         assert_eq!(shown.count(), MAX_CAUSES);
         assert_eq!(repeats.summary(), ["6 more had other messages"]);
     }

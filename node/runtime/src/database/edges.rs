@@ -1,4 +1,4 @@
-//! What a store knows as an edge and as a hub. It is kept in system records, from format 4 on, and here in memory.
+//! What a store knows as an edge and as a hub. It is kept in system records, and here in memory.
 
 mod known;
 mod record;
@@ -6,7 +6,6 @@ mod routes;
 mod silence;
 pub mod terms;
 
-use std::panic::UnwindSafe;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
@@ -38,9 +37,6 @@ pub struct Edges {
     /// `None` if the store is only inspected.
     clock: Option<Arc<NodeClock>>,
 }
-
-/// Callers of 0.3 may rely on this. The compiler cannot infer it for the clock, whose state is behind a lock of its own.
-impl UnwindSafe for Edges {}
 
 impl Edges {
     pub(crate) fn load(store: &dyn Read) -> Result<Self, StoreError> {

@@ -29,8 +29,6 @@ use super::originals::Originals;
 use super::own_node::{Changes, OwnNode, check_changeable};
 use super::plain_file;
 
-const READ_ATTEMPTS: usize = 10;
-
 /// Add this machine's node to a cluster.
 ///
 /// With an invitation from `kvs cluster invite`, the command sets `seed_nodes` and `join_only`, and also `bind_address`
@@ -317,21 +315,13 @@ async fn find_store(
     client: Option<&Client>,
 ) -> Result<Option<StoreSummary>, Failure> {
     if let Some(client) = client {
-        match client.call_route(Method::GET, "cluster/store", &()).await {
-            // Earlier releases lack this route.
-            Err(error) if error.status() == Some(404) => {}
-            answer => return Ok(Some(answer?)),
-        }
+        return Ok(Some(client.call_route(Method::GET, "cluster/store", &()).await?));
     }
     if !RocksStore::is_in(&settings.data_dir) {
         return Ok(None);
     }
-    let read = || -> Result<_, Failure> {
-        let store = RocksStore::open_read_only(&settings.data_dir, &RocksOptions::SMALL)?;
-        Ok(StoreSummary::read(&store)?)
-    };
-    // A running node of such a release may replace files while they are read, which looks like damage.
-    (1..READ_ATTEMPTS).fold(read(), |found, _| found.or_else(|_| read())).map(Some)
+    let store = RocksStore::open_read_only(&settings.data_dir, &RocksOptions::SMALL)?;
+    Ok(Some(StoreSummary::read(&store)?))
 }
 
 /// Waits for a node that restarts, and had the status `before`. It removes the saved `invitation` once it has used it.

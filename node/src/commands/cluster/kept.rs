@@ -24,18 +24,7 @@ use super::merge::{Options, merge_kept};
 Examples:
   kvs cluster kept
   kvs cluster kept --delete")]
-#[command(mut_args = |argument| {
-    let is_option = ["dry_run", "allow_wider_access"].contains(&argument.get_id().as_str());
-    if is_option { argument.requires("merge").conflicts_with("delete").hide(true) } else { argument }
-})]
 pub(super) struct Kept {
-    /// Merge the kept stores into the cluster, as `kvs cluster merge` does
-    #[arg(long, conflicts_with = "delete", hide = true)]
-    merge: bool,
-
-    #[command(flatten)]
-    options: Options,
-
     /// Delete the kept stores
     #[arg(long)]
     delete: bool,
@@ -50,9 +39,6 @@ pub(super) struct Kept {
 
 impl Kept {
     pub(super) fn run(self, environment: &Environment) -> CommandResult {
-        if self.merge {
-            return merge(self.options, &self.remote, environment);
-        }
         match kept_stores(&self.remote, environment)? {
             kept if kept.is_empty() => Ok(()),
             kept if self.delete => {

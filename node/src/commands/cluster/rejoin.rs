@@ -14,7 +14,7 @@ use kvs_system::time::monotonic;
 use uuid::Uuid;
 
 use super::{POLL_INTERVAL, RESTART_TIMEOUT, kept};
-use crate::commands::offline::ResetIdentity;
+use crate::commands::offline::reset_identity;
 
 /// Replace the store of a node or a whole site with a fresh copy of the cluster's data.
 ///
@@ -59,8 +59,8 @@ impl Rejoin {
                 named.display()
             )));
         }
-        if self.config.is_some() {
-            return ResetIdentity::of(self.config, self.discard, self.yes).run(environment);
+        if let Some(config) = &self.config {
+            return reset_identity(config, self.discard, self.yes, environment);
         }
         let mut has_kept = false;
         block_on(async {

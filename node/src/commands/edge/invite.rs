@@ -86,15 +86,14 @@ impl Invite {
         let (scheme, usable) =
             (if tls { "https" } else { "http" }, members.iter().filter(|at| !is_unspecified(at)));
         invitation.hub.extend(usable.map(|at| format!("{scheme}://{}", at.address)));
-        if !members.is_empty() && issued.as_ref().is_none_or(|it| it.route.hub.is_empty()) {
+        if !members.is_empty() && issued.route.hub.is_empty() {
             warn_of_missing_members(&client, &members).await;
         }
         invitation.token = self.edge_token_file.is_none().then_some(token);
-        if let Some(Issued { secret, revision, grant, filled, route }) = issued {
-            let secret = self.edge_token_file.is_none().then_some(secret);
-            invitation =
-                Invitation { grant, secret, revision, filled, ..invitation.with_route(&route) };
-        }
+        let Issued { secret, revision, grant, filled, route } = issued;
+        let secret = self.edge_token_file.is_none().then_some(secret);
+        invitation =
+            Invitation { grant, secret, revision, filled, ..invitation.with_route(&route) };
         if invitation.hub.is_empty() { Err(lacks_address()) } else { print_invitation(&invitation) }
     }
 

@@ -12,7 +12,6 @@ use kvs_cli::remote::Remote;
 use kvs_cli::{CommandResult, Failure, format, output, question};
 use kvs_client::{Client, ClientError, Convergence, ListOptions, PageOptions};
 use kvs_config::Settings;
-use kvs_core::Format;
 use kvs_edge::invitation::Invitation;
 use kvs_edge::overlap;
 use kvs_edge::status::{Direction, Edge, EdgeStatus};
@@ -179,10 +178,6 @@ fn small_caches(settings: &Settings) -> Changes {
 }
 
 async fn check_stores(invitation: &Invitation, own: &Client, is_known: bool) -> Result<(), String> {
-    let health = own.health().await.map_err(|error| error.to_string())?;
-    if health.format < Some(Format::Four.number()) {
-        return Err("an edge needs data format 4; run `kvs cluster upgrade` first".to_owned());
-    }
     let edges: Vec<Edge> = own.list_route("api/edges").await.map_err(|error| error.to_string())?;
     if edges.iter().any(|edge| edge.name == invitation.name) {
         return Err(
@@ -221,12 +216,8 @@ async fn has_keys(own: &Client, prefix: &str) -> Result<bool, ClientError> {
 }
 
 async fn check_hub(own: &Client, check: HubCheck) -> Result<(), String> {
-    match own.call_route(Method::POST, "api/edge/check", &check).await {
-        Ok(result) => result,
-        // Earlier releases lack this route.
-        Err(error) if error.status() == Some(404) => check.run().await,
-        Err(error) => Err(error.to_string()),
-    }
+    let checked = own.call_route(Method::POST, "api/edge/check", &check).await;
+    checked.map_err(|error| Failure::from(error).to_string())?
 }
 
 /// Reports the outcome of a join, and takes back one that has had no effect.

@@ -31,7 +31,7 @@ pub(super) struct List {
     #[arg(long, value_delimiter = ',', value_parser = Edge::STATES)]
     state: Vec<String>,
 
-    /// Show only edges that run this version, such as 0.3 or 0.3.1
+    /// Show only edges that run this version, such as 0.5 or 0.5.1
     #[arg(long, value_name = "VERSION")]
     release: Option<String>,
 

@@ -110,7 +110,7 @@ fn summarize(update: &EdgeUpdate, items: &[UpdatedEdge]) {
     let old = changed.filter(|item| item.needs_upgrade).count() as u64;
     if old > 0 {
         let old = format::counted(old, "edge");
-        output::notice(format_args!("{old} of release 0.2 can follow only after an upgrade"));
+        output::notice(format_args!("{old} can follow only after an upgrade; see `kvs edge list`"));
     }
     if let Some(plain) = update.route.hub.iter().find(|url| url.starts_with("http:")) {
         output::notice(format_args!("{plain} has no TLS, so tokens travel in the clear"));

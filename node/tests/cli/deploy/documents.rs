@@ -40,7 +40,10 @@ fn a_renamed_file_is_refused_by_every_way_to_deploy() {
     let request =
         Request { prefix: "shop".into(), permitted: Permitted::Everything, ..Request::default() };
     let outcome = request.run(&shop.machine.path("config"), &Client::new(&shop.url, None).unwrap());
-    assert!(matches!(&outcome, Outcome::Refused(text) if text.contains(reason)), "{outcome:?}");
+    assert!(
+        matches!(&outcome, Outcome::Refused { reasons: text, .. } if text.contains(reason)),
+        "{outcome:?}"
+    );
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Rollbacks and undos beside the applies that follow them.
 
-use kvs_cli::deploy::unattended::{Outcome, Permitted, Provider, Request};
+use kvs_cli::deploy::unattended::{Outcome, Permitted, Request};
 use kvs_client::{Client, DeploymentWriter};
 
 use super::rights::{ADMINISTERS, OWN_PREFIX};
@@ -194,9 +194,10 @@ fn the_operator_is_named_by_its_record_obeys_a_hold_and_ends_it() {
     let reconcile = |cart, permitted| {
         shop.write([("cart", cart), ("kvs-apply.yaml", "")]);
         let (kind, name) = (DeploymentWriter::CONFIG_MAP.to_owned(), Some("team/web".to_owned()));
-        let request = Request { prefix: "shop".to_owned(), permitted, ..Request::default() };
-        let provider = Provider { writer: Some(DeploymentWriter { kind, name }), is_secret: false };
-        request.run_for(provider, &shop.machine.path("config"), &client)
+        let writer = Some(DeploymentWriter { kind, name });
+        let request =
+            Request { prefix: "shop".to_owned(), permitted, writer, ..Request::default() };
+        request.run(&shop.machine.path("config"), &client)
     };
     for cart in [GOOD, BAD] {
         reconcile(cart, Permitted::Everything);
@@ -208,7 +209,7 @@ fn the_operator_is_named_by_its_record_obeys_a_hold_and_ends_it() {
     shop.run("deployment undo shop --hold --yes");
     let held = reconcile(BAD, Permitted::Everything);
     assert!(
-        matches!(held.outcome, Outcome::Refused(_)) && held.holds[0].id == shop.current(),
+        matches!(&held, Outcome::Refused { holds, .. } if holds[0].id == shop.current()),
         "{held:?}"
     );
     reconcile(GOOD, Permitted::Nothing);

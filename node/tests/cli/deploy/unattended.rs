@@ -1,6 +1,6 @@
 //! The apply that the operator runs for a folder.
 
-use kvs_cli::deploy::unattended::{Outcome, Permitted, Provider, Request};
+use kvs_cli::deploy::unattended::{Outcome, Permitted, Request};
 use kvs_client::Client;
 
 use super::{Shop, prints};
@@ -54,7 +54,10 @@ fn a_manifest_reaches_neither_other_prefixes_nor_other_files() {
         ("ignore: [cart, tax]", "include shop/cart, shop/tax"),
     ] {
         let outcome = apply(&shop, manifest, &request(Permitted::Everything));
-        assert!(matches!(&outcome, Outcome::Refused(text) if text.contains(reason)), "{outcome:?}");
+        assert!(
+            matches!(&outcome, Outcome::Refused { reasons: text, .. } if text.contains(reason)),
+            "{outcome:?}"
+        );
     }
     let outcome =
         apply(&shop, "stages: [{prefix: blog}, {prefix: shop}]", &request(Permitted::Everything));
@@ -73,7 +76,10 @@ fn a_renamed_secret_does_not_escape_its_mode() {
     // The command has a reader for its notice, and accepts another value as earlier releases did.
     shop.write([("database", "hunter3")]);
     let outcome = apply(&shop, manifest, &request(Permitted::Everything));
-    assert!(matches!(&outcome, Outcome::Refused(text) if text.contains(reason)), "{outcome:?}");
+    assert!(
+        matches!(&outcome, Outcome::Refused { reasons: text, .. } if text.contains(reason)),
+        "{outcome:?}"
+    );
     prints(&shop.apply("").success(), ["applies to no key"]);
 }
 
@@ -85,7 +91,10 @@ fn encrypted() -> String {
 
 #[track_caller]
 fn is_refused(outcome: &Outcome, reason: &str) {
-    assert!(matches!(outcome, Outcome::Refused(text) if text.contains(reason)), "{outcome:?}");
+    assert!(
+        matches!(outcome, Outcome::Refused { reasons: text, .. } if text.contains(reason)),
+        "{outcome:?}"
+    );
 }
 
 #[test]
@@ -133,9 +142,8 @@ fn a_password_is_not_silently_cut_at_a_number_sign() {
     let shop = Shop::new();
     shop.write([("kvs-apply.yaml", "merge: true"), ("db.env", "A=1 #one\nPASSWORD=Tr0ub #4dor")]);
     let client = Client::new(&shop.url, None).unwrap();
-    let of_secret = Provider { is_secret: true, ..Provider::default() };
-    let report =
-        request(Permitted::Everything).run_for(of_secret, &shop.machine.path("config"), &client);
-    is_refused(&report.outcome, "db.env: line 1: ` #` and line breaks are ambiguous");
+    let of_secret = Request { is_secret: true, ..request(Permitted::Everything) };
+    let outcome = of_secret.run(&shop.machine.path("config"), &client);
+    is_refused(&outcome, "db.env: line 1: ` #` and line breaks are ambiguous");
     prints(&shop.plan("").success(), ["db.env: line 2: ` #` begins a comment"]);
 }

@@ -73,7 +73,7 @@ async fn a_site_leaves_with_one_command_on_any_node_and_hands_all_writes_over() 
         for (at, node) in fra.iter().enumerate() {
             node.put(&format!("last/{at}"), "1").await;
         }
-        assert_has(&shown(asked, "site leave --yes"), ["The site fra has left"]);
+        assert_has(&shown(asked, "cluster remove --site fra --yes"), ["The site fra has left"]);
         assert!(has_one_site(&iad.status().await.unwrap()));
         for (at, node) in fra.iter().enumerate() {
             assert_eq!(iad.text(&format!("last/{at}")).await.as_deref(), Some("1"));
@@ -82,7 +82,7 @@ async fn a_site_leaves_with_one_command_on_any_node_and_hands_all_writes_over() 
             })
             .await;
         }
-        one_line(&kvs(&iad, "site leave --yes").failure(), ["it is the only site"]);
+        one_line(&kvs(&iad, "cluster remove --site iad --yes").failure(), ["it is the only site"]);
     }
 }
 
@@ -93,7 +93,7 @@ async fn a_site_leaves_only_once_its_link_works_and_all_members_are_up() {
     sites.proxy.cut();
     until_apart(&iad).await;
     one_line(
-        &kvs(&iad[0], "site leave --yes").failure(),
+        &kvs(&iad[0], "cluster remove --site iad --yes").failure(),
         ["none of its links works", "the link to fra is down"],
     );
     let [first, second] = iad;
@@ -102,11 +102,11 @@ async fn a_site_leaves_only_once_its_link_works_and_all_members_are_up() {
         .wait_for_status("no peer", |status| status.peers.iter().all(|peer| !peer.reachable))
         .await;
     sites.proxy.repair();
-    one_line(&kvs(&first, "site leave --yes").failure(), ["iad2 is unreachable"]);
+    one_line(&kvs(&first, "cluster remove --site iad --yes").failure(), ["iad2 is unreachable"]);
     let iad = [first, sites.iad[1].start()];
     all_settled(&fra, &iad).await;
     kvs(&iad[0], "put a 1 --sites 2").success();
-    kvs(&iad[0], "site leave --yes").success();
+    kvs(&iad[0], "cluster remove --site iad --yes").success();
     assert!(has_one_site(&fra[0].status().await.unwrap()));
 }
 
@@ -114,11 +114,12 @@ async fn a_site_leaves_only_once_its_link_works_and_all_members_are_up() {
 async fn only_an_unreachable_site_is_forgotten_and_then_tombstones_are_purged() {
     let sites = TwoSites::<2, 2>::new("tombstone_retention: 1s\n");
     let (fra, _iad) = sites.start().await;
+    let own = fra[0].client().forget_site("fra").await.unwrap_err();
+    assert_has(&own.to_string(), ["cannot forget itself"]);
     for (command, reason) in [
-        ("site forget fra --yes", "cannot forget itself"),
-        ("site forget sin --yes", "no site with this name"),
-        ("site forget iad --yes", "can be reached"),
-        ("member forget iad1 --yes", "iad1 is reachable"),
+        ("cluster remove --site sin --yes", "no site with this name"),
+        ("cluster remove --site iad --yes", "can be reached"),
+        ("cluster remove iad1 --yes", "iad1 is reachable"),
     ] {
         one_line(&kvs(&fra[0], command).failure(), [reason]);
     }
@@ -127,8 +128,8 @@ async fn only_an_unreachable_site_is_forgotten_and_then_tombstones_are_purged() 
     one_line(&kvs(&fra[0], "put a 1 --sites 2").failure(), ["2 sites"]);
     fra[0].put("a", "1").await;
     fra[0].delete("a").await;
-    one_line(&kvs(&fra[0], "site forget iad").failure(), ["--yes"]);
-    kvs(&fra[0], "site forget iad --yes").success();
+    one_line(&kvs(&fra[0], "cluster remove --site iad").failure(), ["--yes"]);
+    kvs(&fra[0], "cluster remove --site iad --yes").success();
     for node in &fra {
         node.wait_for_status("a purge", |status| has_one_site(status) && status.dead_waiting == 0)
             .await;

@@ -20,11 +20,14 @@ async fn assert_apart(fra: &Process, iad: &Process) {
 async fn join_again(fra: &[Process], [iad]: [Process; 1], home: &Home) -> [Process; 1] {
     iad.stop().await;
     let mut reset = kvs();
-    reset.args(["reset-identity", "--yes"]).current_dir(home.folder()).env("HOME", home.folder());
+    reset
+        .args(["cluster", "rejoin", "config.yaml", "--yes"])
+        .current_dir(home.folder())
+        .env("HOME", home.folder());
     assert!(reset.output().unwrap().status.success());
     let iad = [home.start_ready().await];
     iad[0].wait_for_value("fra", "1").await;
-    home.run(["cluster", "kept", "--merge"]);
+    home.run(["cluster", "merge"]);
     fra[0].wait_for_value("iad", "1").await;
     replicate(fra, &iad, "1").await;
     iad
@@ -144,8 +147,9 @@ async fn a_forgotten_site_keeps_its_data_until_it_is_asked_to_join() {
     let (fra, iad) = sites.start().await;
     sites.proxy.cut();
     wait::until("the site is forgotten", async || {
-        let output =
-            kvs().args(["site", "forget", "iad", "--yes", "--server", &fra[0].url()]).output();
+        let output = kvs()
+            .args(["cluster", "remove", "--site", "iad", "--yes", "--server", &fra[0].url()])
+            .output();
         output.as_ref().unwrap().status.success().then_some(()).ok_or_else(|| format!("{output:?}"))
     })
     .await;

@@ -33,8 +33,7 @@ pub(super) fn deliveries(
         let ids = || tag.into_iter().flat_map(|tag| deployed.confirmed_by(tag, &members));
         let delivered = ids().any(|id| sufficient.contains(id));
         let newest = ids().min_by_key(|id| ages.get(id).copied().unwrap_or(usize::MAX));
-        let reason =
-            edge.clone_error().or_else(|| reason(&edge, prefix.as_str(), newest.is_some()));
+        let reason = edge.clone_error().or_else(|| reason(&edge, prefix.as_str()));
         edges.push(EdgeDelivery {
             name: edge.user.name.to_string(),
             machine: edge.machine(),
@@ -53,27 +52,18 @@ fn is_unverified(edge: &ListedEdge<'_>, prefix: &str) -> bool {
 }
 
 /// It never quotes the edge's error, which can name keys, and needs `admin:cluster:read`.
-fn reason(edge: &ListedEdge<'_>, prefix: &str, has_confirmed: bool) -> Option<&'static str> {
+fn reason(edge: &ListedEdge<'_>, prefix: &str) -> Option<&'static str> {
     let Some(report) = edge.last.map(|last| &last.report) else {
         return Some("it has never connected");
     };
-    let is_at_old_node = edge.last.is_some_and(|last| last.is_of_old_node);
-    let seems_old =
-        report.known.is_none() || report.profile.as_ref().is_some_and(|it| !it.confirms);
-    if seems_old && !is_at_old_node && !has_confirmed {
-        return Some("its release is too old to confirm deployments");
-    }
     if edge.is_silent() {
         return Some("it has not reported for more than eleven minutes");
     }
-    if is_at_old_node {
-        return Some("it last reported to a node of the hub that was too old for deployments");
-    }
-    let profile = report.profile.as_ref()?;
+    let profile = report.profile.as_ref();
     let pulled = || edge.terms.grant.pull.iter().filter(|pulled| overlap(pulled, prefix));
-    if pulled().any(|pulled| !profile.grant.pull.contains(pulled)) {
+    if profile.is_some_and(|it| pulled().any(|pulled| !it.grant.pull.contains(pulled))) {
         Some("it does not pull the prefix yet")
-    } else if pulled().any(|pulled| profile.paused.contains(pulled)) {
+    } else if profile.is_some_and(|it| pulled().any(|pulled| it.paused.contains(pulled))) {
         Some("the prefix is paused there, or has no first copy yet; `kvs edge list` says why")
     } else {
         report.error.is_some().then_some("it reports an error, which `kvs edge list` shows")

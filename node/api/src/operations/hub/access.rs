@@ -8,7 +8,7 @@ use kvs_core::session::Session;
 use kvs_core::{Head, Key, Right, Timestamp, UserId, Version};
 use kvs_edge::message::{Entry, Profile};
 use kvs_edge::receipt::Receipt;
-use kvs_edge::roll_call::{self, Call};
+use kvs_edge::roll_call::Call;
 use kvs_edge::{is_within, overlap, stamp};
 use kvs_runtime::database::edges::Received;
 use kvs_runtime::database::edges::terms::Terms;
@@ -103,18 +103,15 @@ impl<'a> InvitedCaller<'a> {
         known(self.context, |known| known.reports.get(&self.user)?.get(&machine.cloned()).cloned())
     }
 
-    /// Makes a request for changes a part of roll calls. Machines that share an invitation are all unknown while one of them is
-    /// too old, since such a request does not name its machine.
+    /// Makes a request for changes a part of roll calls.
     pub(crate) fn listen(&self, followed: &[String], heard: Vec<Call>) -> Listener {
-        let answers =
-            known(self.context, |known| known.profiles(self.user).map(roll_call::answers).min());
         let is_pulled =
             |prefix: &&String| self.terms.grant.pull.iter().any(|at| is_within(prefix, at));
         self.context.database().roll_calls().listen(Client {
             user: ANY_EDGE.to_owned(),
             name: self.name().to_owned(),
             prefixes: followed.iter().filter(is_pulled).cloned().collect(),
-            answers: answers.unwrap_or(false),
+            answers: true,
             heard: heard.into_iter().map(|call| call.id).collect(),
         })
     }

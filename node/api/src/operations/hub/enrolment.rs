@@ -38,7 +38,6 @@ pub(crate) async fn create(
         .for_device(&names.replace('*', "x"))
         .map_err(|error| invalid(format!("names: {error}")))?;
     check_route(&route).map_err(invalid)?;
-    terms::check_format(context)?;
     let admin = AccountAdmin::for_caller(&context.node, &context.caller);
     admin.check_manages_edge(None, &widest_scopes(&grant).map_err(invalid)?)?;
 

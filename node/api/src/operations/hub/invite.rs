@@ -30,7 +30,6 @@ pub(crate) async fn invite(
     }
     terms.grant.check().map_err(invalid)?;
     check_route(&route).map_err(invalid)?;
-    terms::check_format(context)?;
     terms::check_owners(context, &[(&name, &terms.grant)])?;
 
     let admin = AccountAdmin::for_caller(&context.node, &context.caller);
@@ -51,6 +50,6 @@ pub(crate) async fn invite(
     Ok(InvitedEdge {
         token: created.token,
         tls: database.settings().tls.cert_file.is_some(),
-        issued: Some(Issued { filled, ..terms::issued(context, &terms, secret) }),
+        issued: Issued { filled, ..terms::issued(context, &terms, secret) },
     })
 }

@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use kvs_edge::fleet::Route;
-use kvs_edge::invitation::Grant;
-use kvs_edge::message::{Assignment, Contact, Known, Profile, Report, Welcome};
+use kvs_edge::message::{Assignment, Contact, Known, Report, Welcome};
 use kvs_edge::mirror::Fault;
-use kvs_edge::status::MAX_EVENTS;
+use kvs_edge::status::{MAX_EVENTS, REPORT_INTERVAL};
 use kvs_runtime::database::edges::{EdgeRecord, Received, StoredReport};
 use kvs_runtime::node::accounts::AccountAdmin;
 
@@ -24,8 +23,13 @@ pub(crate) async fn accept(edge: &InvitedCaller<'_>, mut report: Report) -> Resu
     shorten(edge, &mut report);
     let (context, database) = (edge.context, edge.context.database());
     let _turn = edge.turn().await;
-    let (machine, known) = (edge.terms.grant.shared.then(|| report.machine.clone()), report.known);
+    let machine = edge.terms.grant.shared.then(|| report.machine.clone());
     let last = edge.last_report(machine.as_ref());
+    keep_profile(&mut report, last.as_ref());
+    let Some(Known(stamp, _, receipt)) = report.known.filter(|_| !report.is_too_old()) else {
+        note_refusal(edge, machine, report, last).await?;
+        return Err(Error::EdgeTooOld);
+    };
     let mut welcome = greet(edge, &report, last.as_ref())?;
     report.contact = Some(welcome.contact);
     // Edges can still pull from a node whose writes others would refuse.
@@ -34,7 +38,7 @@ pub(crate) async fn accept(edge: &InvitedCaller<'_>, mut report: Report) -> Resu
             super::save(context, &[EdgeRecord::Displaced(edge.user, report.into())]).await?;
         } else if last.is_some() || has_room(edge) {
             let stored = complete(edge, report, last);
-            welcome.lacks_profile = known.is_some() && stored.report.profile.is_none();
+            welcome.lacks_profile = stored.report.profile.is_none();
             let mut records = consequences(edge, &stored.report);
             records.push(EdgeRecord::Report(edge.user, machine.clone(), stored.into()));
             super::save(context, &records).await?;
@@ -43,16 +47,48 @@ pub(crate) async fn accept(edge: &InvitedCaller<'_>, mut report: Report) -> Resu
             welcome.token = AccountAdmin::renew_edge_token(&context.node, user).await?;
         }
     }
-    if let Some(Known(stamp, _, receipt)) = known {
-        let received = edge.last_report(machine.as_ref()).map(|last| last.at);
-        welcome.received = Some(received.unwrap_or_else(|| database.times().timestamp));
-        welcome.receipt = Some(edge.receipt()).filter(|last| last.number() != receipt);
-        welcome.lacks_confirmation = delivery::is_unconfirmed(edge, machine.as_ref());
-        if stamp != edge.stamp() {
-            welcome.assignment = Some(assignment(edge, machine.as_ref(), stamp == 0).await?);
-        }
+    let received = edge.last_report(machine.as_ref()).map(|last| last.at);
+    welcome.received = Some(received.unwrap_or_else(|| database.times().timestamp));
+    welcome.receipt = Some(edge.receipt()).filter(|last| last.number() != receipt);
+    welcome.lacks_confirmation = delivery::is_unconfirmed(edge, machine.as_ref());
+    if stamp != edge.stamp() {
+        welcome.assignment = Some(assignment(edge, machine.as_ref(), stamp == 0).await?);
     }
     Ok(welcome)
+}
+
+/// An edge omits a profile that has not changed.
+fn keep_profile(report: &mut Report, last: Option<&Received>) {
+    let stamp = |report: &Report| report.known.map(|Known(_, profile, _)| profile);
+    let last = last.map(|last| &last.report);
+    let unchanged = last.filter(|last| last.store == report.store && stamp(last) == stamp(report));
+    report.profile = report.profile.take().or_else(|| unchanged?.profile.clone());
+}
+
+/// Saves the report of an edge that is too old with the refusal as its error, so that the list of edges shows both.
+async fn note_refusal(
+    edge: &InvitedCaller<'_>,
+    machine: Option<String>,
+    report: Report,
+    last: Option<Received>,
+) -> Result<(), Error> {
+    let (context, error) = (edge.context, Some(Error::EdgeTooOld.to_string()));
+    let is_due = last.as_ref().map_or_else(
+        || has_room(edge),
+        |last| {
+            // A refused edge tries again every few seconds.
+            let is_repeated = (&last.report.error, last.report.known) == (&error, report.known)
+                && context.database().times().timestamp.since(last.at) < REPORT_INTERVAL;
+            // It must not take the name from another store.
+            last.report.store == report.store && !is_repeated
+        },
+    );
+    if !is_due || context.node.check_writable().is_err() {
+        return Ok(());
+    }
+    // The contact stays that of its last accepted report.
+    let stored = complete(edge, Report { error, is_current: false, ..report }, last);
+    super::save(context, &[EdgeRecord::Report(edge.user, machine, stored.into())]).await
 }
 
 /// Finds what has happened to either store since the last contact.
@@ -103,7 +139,7 @@ fn has_room(edge: &InvitedCaller<'_>) -> bool {
 }
 
 /// Adds what still holds of the last report.
-fn complete(edge: &InvitedCaller<'_>, mut report: Report, last: Option<Received>) -> StoredReport {
+fn complete(edge: &InvitedCaller<'_>, report: Report, last: Option<Received>) -> StoredReport {
     let last = last.filter(|last| last.report.store == report.store);
     let is_current = report.error.is_none() || report.is_current;
     let age = Duration::from_secs(report.stale_for);
@@ -114,9 +150,6 @@ fn complete(edge: &InvitedCaller<'_>, mut report: Report, last: Option<Received>
         interleaved.insert(0, edge.context.database().times().timestamp);
         interleaved.truncate(2);
     }
-    let profile_stamp = |report: &Report| report.known.map(|Known(_, profile, _)| profile);
-    let unchanged = last.filter(|last| profile_stamp(&last.report) == profile_stamp(&report));
-    report.profile = report.profile.or(unchanged.and_then(|last| last.report.profile));
     StoredReport { report, current_at, interleaved }
 }
 
@@ -169,29 +202,6 @@ fn route(
         }
         _ => (stored, terms.route.revision),
     })
-}
-
-/// Release 0.2 reports no prefixes, but names those that it follows when it waits for changes.
-pub(crate) async fn note_followed(
-    edge: &InvitedCaller<'_>,
-    prefixes: &[String],
-) -> Result<(), Error> {
-    let _turn = edge.turn().await;
-    let last = edge.last_report(None).filter(|last| last.report.known.is_none());
-    let Some(Received { mut report, current_at, interleaved, .. }) = last else { return Ok(()) };
-    let (push, pull) = prefixes.iter().cloned().partition(|prefix| edge.pushes(prefix));
-    let profile = Profile {
-        grant: Grant { pull, push, shared: false },
-        // Its route is that of its invitation, which is at best the newest.
-        revision: edge.terms.invited,
-        ..Profile::default()
-    };
-    if report.profile.as_ref() == Some(&profile) || edge.context.node.check_writable().is_err() {
-        return Ok(());
-    }
-    report.profile = Some(profile);
-    let stored = StoredReport { report, current_at, interleaved };
-    super::save(edge.context, &[EdgeRecord::Report(edge.user, None, stored.into())]).await
 }
 
 fn shorten(edge: &InvitedCaller<'_>, report: &mut Report) {

@@ -1,7 +1,7 @@
 //! The checks and lookups that invitations, enrolments and updates share.
 
 use kvs_core::account::{Name, User};
-use kvs_core::{Format, ScopeSet, UserId};
+use kvs_core::{ScopeSet, UserId};
 use kvs_edge::digest::ScanLimit;
 use kvs_edge::fleet::{Issued, Owners, Route};
 use kvs_edge::invitation::{Grant, derive_secret};
@@ -29,11 +29,6 @@ pub(super) fn known<T>(
 pub(super) fn user(context: &Context, name: &Name) -> Option<User> {
     let database = context.database();
     database.authenticator().directory().user(name, database.now()).cloned()
-}
-
-pub(super) fn check_format(context: &Context) -> Result<(), Error> {
-    let is_old = context.database().writer().format() < Format::Four;
-    if is_old { Err(Error::NeedsUpgrade("edges")) } else { Ok(()) }
 }
 
 /// Checks that no other store owns keys that these edges are to push, and that they do not share any.

@@ -160,7 +160,7 @@ impl Plan {
 
     fn describe(self, context: &Context) -> UpdatedEdge {
         let is_old = known(context, |known| {
-            Some(known.reports.get(&self.user.id)?.values().any(|last| last.report.known.is_none()))
+            Some(known.reports.get(&self.user.id)?.values().any(|last| last.report.is_too_old()))
         });
         UpdatedEdge {
             name: self.user.name.to_string(),

@@ -36,9 +36,9 @@ impl Tree {
         symlink(target, self.path(name)).unwrap();
     }
 
-    fn read(&self, name: &str, options: &ReadOptions) -> Result<Files, String> {
+    fn read(&self, name: &str, options: &ReadOptions) -> Result<Loaded, String> {
         let (path, excluded) = (&self.path(name), &[self.path("kvs-apply.yaml")]);
-        let files = read(Request {
+        let files = load(Request {
             path,
             prefix: "/shop/",
             options,
@@ -46,10 +46,7 @@ impl Tree {
             excluded,
             layer: &Layer::default(),
         });
-        files.and_then(|files| files.require_values(path)).map_err(|failure| match failure {
-            Failure::Reason { text, .. } => text,
-            other => panic!("{other:?}"),
-        })
+        files.map_err(|fault| crate::Failure::from(fault).to_string())
     }
 
     fn values(&self, options: &ReadOptions) -> Vec<String> {
@@ -150,7 +147,7 @@ fn a_mounted_config_map_has_its_items_and_no_notes() {
     tree.link("a", "..data/a");
     tree.link("b", "..data/b");
     assert_eq!(tree.values(&stored()), ["a=1", "b/c=2"]);
-    assert_eq!(tree.read("", &stored()).unwrap().notes, [""; 0]);
+    assert_eq!(tree.read("", &stored()).unwrap().notes, []);
 }
 
 #[test]
@@ -193,7 +190,10 @@ fn what_is_left_out_is_named() {
     let tree = Tree::new(&[(".env", "A=1"), ("a.json~", "{"), (".gitkeep", "")]);
     fs::create_dir(tree.path("module")).unwrap();
     let notes = [".env: left out (hidden", "a.json~: left out (backup", "module: left out (empty"];
-    tree.refuses(&stored(), &[&notes[..], &["has no values"]].concat());
+    let files = tree.read("", &stored()).unwrap();
+    let shown: Vec<_> = files.notes.iter().map(ToString::to_string).collect();
+    assert!(notes.iter().all(|note| shown.concat().contains(note)), "{shown:?}");
+    assert!(files.values.is_empty());
     tree.write("a", "1");
     assert_eq!(tree.read("", &stored()).unwrap().notes.len(), notes.len());
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use kvs_client::Value as StoredValue;
+use kvs_formats::diagnostic::Audience;
 use kvs_formats::import::Syntax;
 use kvs_types::Key;
 use minijinja::value::{Kwargs, Value, ValueKind};
@@ -133,8 +134,8 @@ impl Reader {
         let Some(text) = value.as_str() else { return Ok(value) };
         let unusable = |reason: String| invalid(format!("cannot read the value as YAML: {reason}"));
         let json = Syntax::Yaml
-            .to_json(text.trim_start_matches('\u{feff}'), MAX_EXPANSION)
-            .map_err(unusable)?;
+            .convert(text.trim_start_matches('\u{feff}'), MAX_EXPANSION)
+            .map_err(|error| unusable(error.sentence(Audience::Import)))?;
         self.digits
             .parse(json.get(), &mut self.reads().numbers)
             .map_err(|error| unusable(error.to_string()))

@@ -54,11 +54,7 @@ impl Syntax {
     }
 
     /// Converts one document. The aliases of YAML may add `max_expansion` bytes.
-    pub(crate) fn convert(
-        self,
-        text: &str,
-        max_expansion: usize,
-    ) -> Result<Box<RawValue>, Diagnostic> {
+    pub fn convert(self, text: &str, max_expansion: usize) -> Result<Box<RawValue>, Diagnostic> {
         match self {
             Self::Json => document::json(text),
             Self::Yaml => document::yaml(text, Some(max_expansion)),
@@ -67,7 +63,7 @@ impl Syntax {
     }
 
     /// Converts YAML with any number of documents to an array of them.
-    pub(crate) fn convert_documents(
+    pub fn convert_documents(
         text: &str,
         max_expansion: usize,
     ) -> Result<Box<RawValue>, Diagnostic> {
@@ -91,7 +87,7 @@ impl Syntax {
 impl Content {
     /// The value of a file in a folder. It has the bytes of the file without a byte-order mark, except that JSON, YAML and
     /// TOML are converted to UTF-8. The aliases of YAML may add only `max_expansion` bytes.
-    pub fn of_file_within(
+    pub fn of_file(
         name: &str,
         bytes: &[u8],
         max_expansion: Option<usize>,
@@ -160,36 +156,36 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::import::{check_checkout, repeated_name};
 
     #[test]
     fn valid_yaml_is_stored_although_json_cannot_express_it() {
         for text in ["a: 1\n---\nb: 2\n", "a: !Ref b\nc: !If [d]\n", "# nothing\n", ""] {
-            let content = Content::of_file("a.YML", text.as_bytes());
+            let content = Content::of_file("a.YML", text.as_bytes(), None);
             assert_eq!(content, Ok(Content::Document(Syntax::Yaml, text.to_owned())));
         }
     }
 
     #[test]
     fn only_all_three_markers_are_a_conflict() {
-        assert_eq!(check_checkout("Title\n=======\n<<<<<<< a\n>>>>>>> b\n"), Ok(()));
-        let conflict = check_checkout("a\r\n<<<<<<< HEAD\r\nb\r\n=======\r\nc\r\n>>>>>>> main\r\n");
-        assert!(conflict.unwrap_err().starts_with("line 2"));
+        assert_eq!(checkout_fault("Title\n=======\n<<<<<<< a\n>>>>>>> b\n"), None);
+        let conflict = checkout_fault("a\r\n<<<<<<< HEAD\r\nb\r\n=======\r\nc\r\n>>>>>>> main\r\n");
+        assert!(conflict.unwrap().to_string().starts_with("line 2"));
     }
 
     #[test]
     fn a_name_is_repeated_only_within_one_object() {
-        assert_eq!(repeated_name(r#"{"a":{"a":"a"},"b":[{"a":"\":"},{"a":1}]}"#), None);
-        let repeated = repeated_name("{\"a\":{\"b\":1},\n\"\\u0061\":2}").unwrap();
+        assert_eq!(first_repeated_name(r#"{"a":{"a":"a"},"b":[{"a":"\":"},{"a":1}]}"#), None);
+        let repeated =
+            first_repeated_name("{\"a\":{\"b\":1},\n\"\\u0061\":2}").unwrap().to_string();
         assert!(repeated.starts_with("line 2: the name a "), "{repeated}");
     }
 
     proptest! {
         #[test]
         fn a_file_is_refused_or_keeps_its_bytes(text in "[a1é\"\\\\:=,{}\\[\\] \n-]{0,16}") {
-            repeated_name(&text);
+            first_repeated_name(&text);
             for name in ["a", "a.json", "a.yaml", "a.toml"] {
-                if let Ok(content) = Content::of_file(name, text.as_bytes()) {
+                if let Ok(content) = Content::of_file(name, text.as_bytes(), None) {
                     prop_assert_eq!(content.as_bytes(), text.as_bytes());
                 }
             }

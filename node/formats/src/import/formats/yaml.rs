@@ -14,7 +14,6 @@ use serde_json::value::RawValue;
 
 pub(super) use self::dialects::{differences, is_text_for_all};
 use super::content::{members, number, object, quoted};
-use super::differences::Difference;
 use crate::diagnostic::Diagnostic;
 
 /// How many times its own length the aliases of a text may add, each with the most bytes that this factor allows. Without
@@ -67,12 +66,6 @@ pub(super) fn read_with(
 pub fn is_empty_yaml(text: &str) -> bool {
     text.lines()
         .all(|line| matches!(line.split('#').next().map(str::trim), Some("" | "---" | "...")))
-}
-
-/// The line of the first value that is text here, but a boolean for programs that follow YAML 1.1, such as Helm and Ansible.
-pub fn old_boolean(text: &str) -> Option<usize> {
-    let (_, line) = differences(text).into_iter().find(|(it, _)| *it == Difference::OldBoolean)?;
-    line.try_into().ok()
 }
 
 /// Removes the indentation after [`SEPARATORS`] from a scalar that begins in this column.

@@ -10,10 +10,9 @@ use kvs_core::{UnixMillis, UserId, Version};
 use kvs_edge::delivery::EdgeTag;
 use kvs_edge::fleet::Route;
 use kvs_edge::invitation::{Grant, Invitation};
-use kvs_edge::message::{Known, Profile, Report};
+use kvs_edge::message::{Profile, Report};
 use kvs_edge::mirror::{Journals, State};
 use kvs_edge::receipt::Receipt;
-use kvs_edge::stamp;
 use kvs_edge::status::{Direction, SILENT_AFTER};
 use tokio::sync::Mutex;
 
@@ -61,8 +60,6 @@ pub struct Received {
     /// [`StoredReport::interleaved`].
     pub interleaved: Vec<UnixMillis>,
     pub at: UnixMillis,
-    /// Whether it is known to have gone to a node whose release takes no confirmations of deployments.
-    pub is_of_old_node: bool,
     pub arrival: Arrival,
     expires: Option<UnixMillis>,
 }
@@ -213,30 +210,16 @@ impl KnownEdges {
         version: &Version,
         now: Now,
     ) {
-        let (StoredReport { mut report, current_at, interleaved }, at) =
+        let (StoredReport { report, current_at, interleaved }, at) =
             (stored, version.timestamp.millis());
         // Release 0.2 has not stored it.
         let implied = (current_at.is_none() && report.error.is_none()).then_some(at);
-        let is_of_old_node = recover_confirms(&mut report) || implied.is_some();
         let (current_at, expires) = (current_at.or(implied), version.expires_at);
         let arrival = Arrival::new(at, now);
-        let received =
-            Received { report, current_at, interleaved, at, is_of_old_node, arrival, expires };
+        let received = Received { report, current_at, interleaved, at, arrival, expires };
         let reports = self.reports.entry(user).or_default();
         if reports.insert(machine, received).is_none() {
             reports.retain(|_, other| other.at >= at || other.is_listed(now.uptime));
         }
     }
-}
-
-/// A node of an earlier release saves a profile without [`Profile::confirms`], and the edge does not send it again. The stamp
-/// of the profile still shows what the edge has sent. Returns whether the field was lost.
-fn recover_confirms(report: &mut Report) -> bool {
-    let (Some(Known(_, sent, _)), Some(profile)) = (report.known, &mut report.profile) else {
-        return false;
-    };
-    let is_lost =
-        !profile.confirms && stamp(&Profile { confirms: true, ..profile.clone() }) == sent;
-    profile.confirms |= is_lost;
-    is_lost
 }

@@ -20,8 +20,7 @@ pub(super) const FOLDER: &str = "_system/edges";
 /// Machines that share an invitation come and go.
 pub(super) const SHARED_REPORT_LIFETIME: Duration = Duration::from_hours(1);
 
-/// Administrators and edges never write the same record, so that neither undoes the other during a partition. Release 0.2
-/// ignores all but `Own`, `Grant` and `Report`.
+/// Administrators and edges never write the same record, so that neither undoes the other during a partition.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum EdgeRecord {

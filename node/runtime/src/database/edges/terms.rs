@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 /// An edge can still register the secrets of so many invitations.
 const MAX_SECRETS: usize = 5;
 
-/// Release 0.2 reads and writes only the grant.
+/// A record that release 0.2 has stored has only the grant.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Terms {

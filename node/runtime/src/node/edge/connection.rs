@@ -11,10 +11,9 @@ use kvs_core::cursor_key::CursorKey;
 use kvs_edge::invitation::Invitation;
 use kvs_edge::message::{LoggedIn, Login, Request, Response, WAIT_SECONDS, transfer_time};
 use kvs_edge::mirror::Fault;
-use kvs_edge::roll_call::{Call, calls_in, with_calls};
+use kvs_edge::roll_call::Call;
 use kvs_system::time::monotonic;
 use reqwest::Method;
-use serde_json::value::RawValue;
 use tokio_util::task::AbortOnDropHandle;
 
 use self::advice::Adviser;
@@ -31,8 +30,6 @@ const SEARCH_INTERVAL: Duration = Duration::from_secs(50);
 const CALL_MEMORY: Duration = Duration::from_mins(1);
 
 type Answer = Result<Response, Fault>;
-/// An answer with its roll calls.
-type Received = Result<(Response, Vec<Call>), Fault>;
 
 pub struct HubConnection {
     invitation: Invitation,
@@ -47,7 +44,7 @@ pub struct HubConnection {
     /// Whether this is a route that the edge only tries, so that the hub can still correct it.
     is_on_trial: bool,
     /// A request that waits for changes. To cancel it for each push would cost a new connection.
-    waiting: Option<(Request, AbortOnDropHandle<Received>)>,
+    waiting: Option<(Request, AbortOnDropHandle<Answer>)>,
     /// The roll calls that have yet to be answered.
     new_calls: Vec<Call>,
     /// The ids of all recent ones, with the time of their arrival.
@@ -115,7 +112,7 @@ impl HubConnection {
             match self.log_in().await {
                 Ok(()) => answer = self.send_in_time(request).await,
                 Err(fault) if self.invitation.enrolment.is_some() => answer = Err(fault),
-                // The refusal of the token says more, and a hub of release 0.2 has no login.
+                // The refusal of the token says more.
                 Err(_) => {}
             }
         }
@@ -174,7 +171,7 @@ impl HubConnection {
         Ok(())
     }
 
-    async fn send_in_time(&self, request: Request) -> Received {
+    async fn send_in_time(&self, request: Request) -> Answer {
         match time_limit(&request) {
             None => {
                 send(self.client(self.http.clone())?, request, self.heard(), self.adviser()).await
@@ -220,7 +217,7 @@ impl HubConnection {
         recent.map(|(id, _)| Call { id: id.clone(), prefixes: Vec::new() }).collect()
     }
 
-    fn note_calls(&mut self, (response, calls): (Response, Vec<Call>)) -> Response {
+    fn note_calls(&mut self, calls: Vec<Call>) {
         self.heard.retain(|(_, at)| at.elapsed() < CALL_MEMORY);
         for call in calls {
             if self.heard.iter().all(|(id, _)| *id != call.id) {
@@ -228,11 +225,12 @@ impl HubConnection {
                 self.new_calls.push(call);
             }
         }
-        response
     }
 
-    fn finish(&mut self, received: Received) -> Answer {
-        let mut answer = received.map(|received| self.note_calls(received));
+    fn finish(&mut self, mut answer: Answer) -> Answer {
+        if let Ok(Response::Changes(changes)) = &mut answer {
+            self.note_calls(std::mem::take(&mut changes.calls));
+        }
         if let Err(Fault::TokenRefused(cause)) = answer {
             answer = Err(Fault::Unavailable(cause));
         }
@@ -295,18 +293,12 @@ fn time_limit(request: &Request) -> Option<Duration> {
     Some(ANSWER_TIMEOUT + transfer_time(bytes as u64))
 }
 
-async fn send(client: Client, request: Request, heard: Vec<Call>, adviser: Adviser) -> Received {
-    let answer = if heard.is_empty() || !matches!(request, Request::Changes(_)) {
-        client.call_route(Method::POST, "api/mirror", &request).await
-    } else {
-        client
-            .call_route(Method::POST, "api/mirror", &with_calls(serde_json::json!(request), &heard))
-            .await
-    };
-    let text: Box<RawValue> = answer.map_err(|error| adviser.fault(&error))?;
-    let unexpected =
-        |error| Fault::Unavailable(format!("the answer of the hub is unexpected: {error}"));
-    Ok((serde_json::from_str(text.get()).map_err(unexpected)?, calls_in(text.get().as_bytes())))
+async fn send(client: Client, mut request: Request, heard: Vec<Call>, adviser: Adviser) -> Answer {
+    if let Request::Changes(follow) = &mut request {
+        follow.calls = heard;
+    }
+    let answer = client.call_route(Method::POST, "api/mirror", &request).await;
+    answer.map_err(|error| adviser.fault(&error))
 }
 
 fn http(invitation: &Invitation, read_timeout: Duration) -> Result<Transport, Fault> {

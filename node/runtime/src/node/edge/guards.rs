@@ -3,7 +3,7 @@
 //! These are no permissions, and apply to administrators too: the mirror would silently undo their writes.
 
 use kvs_core::account::Name;
-use kvs_core::{Format, Key, Prefix};
+use kvs_core::{Key, Prefix};
 use kvs_edge::mirror::State;
 use kvs_edge::status::{CopyState, Direction, MirroredPrefix};
 use kvs_edge::{is_within, overlap};
@@ -95,10 +95,7 @@ impl Node {
     }
 
     fn check_pulled(&self, top: &str, concerns: impl Fn(&str) -> bool) -> Result<(), NotCopied> {
-        let known = self.database.edges().read();
-        let Some(known) = known.filter(|_| self.database.writer().format() >= Format::Four) else {
-            return Ok(());
-        };
+        let Some(known) = self.database.edges().read() else { return Ok(()) };
         let state = known.own.as_ref().map(|own| &own.state);
         let pulled = || state.iter().flat_map(|state| state.status.in_direction(Direction::Pull));
         let invited = || known.invited().into_iter().flat_map(|grant| &grant.pull);

@@ -1,6 +1,6 @@
 //! Keeps the addresses of an edge current, if they are those of the hub's members.
 //!
-//! The hub assigns them like any other route, which edges follow since release 0.3. It stores none of them, so that no
+//! The hub assigns them like any other route. It stores none of them, so that no
 //! node of the hub overwrites what an administrator has decided at another.
 
 use std::net::SocketAddr;

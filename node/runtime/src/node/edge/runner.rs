@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_core::Format;
 use kvs_edge::invitation::Invitation;
 use kvs_edge::is_within;
 use kvs_edge::mirror::{Fault, Host as _, Mirror, State};
@@ -140,9 +139,6 @@ impl Runner {
 
     fn has_turn(&mut self) -> Result<bool, String> {
         let database = &self.node.database;
-        if database.writer().format() < Format::Four {
-            return Err("an edge needs data format 4; run `kvs cluster upgrade` first".to_owned());
-        }
         if database.admin().departure().is_some() || !self.node.is_synced() {
             return Err("this node does not serve its cluster".to_owned());
         }

@@ -153,12 +153,11 @@ fn describe(edge: &ListedEdge<'_>, members: &MemberAddresses) -> Edge {
     let before_start = last.filter(|last| now.timestamp.since(last.at) > now.uptime);
     let earlier_contact = before_start.and_then(|last| Some(last.report.contact?.node));
     // Until an edge sends its changed profile, nobody knows which addresses it has.
-    let owes_profile = last.is_some_and(|last| last.report.known.is_some());
-    let is_outdated = profile.map_or(owes_profile || terms.revision > terms.invited, |profile| {
+    let is_outdated = profile.map_or(last.is_some() || terms.revision > terms.invited, |profile| {
         !terms.are_followed_by(profile)
             || members.are_missed_by(terms, &profile.hub, earlier_contact)
     });
-    // No other release omits it.
+    // Only release 0.2 omits it, and has no profile.
     let version = last.filter(|last| last.report.known.is_none()).map(|_| "0.2".to_owned());
     let state = match last {
         _ if user.disabled => "disabled",

@@ -7,7 +7,7 @@ use kvs_client::JSON_CONTENT_TYPE;
 use kvs_core::{Key, Prefix, Timestamp};
 use kvs_edge::invitation::MAX_PREFIXES;
 use kvs_edge::message::{Changes, Follow, MAX_KEYS, Response, Settlement, WAIT_SECONDS};
-use kvs_edge::roll_call::{self, calls_in, with_calls};
+use kvs_edge::roll_call;
 use kvs_storage::records::Cursor as _;
 use kvs_storage::records::roll_calls::Call as RollCall;
 use tokio::time::Instant;
@@ -17,9 +17,9 @@ use crate::http::routes::changes::{After, Batch, Bounds, Selection, ValueFormat,
 use crate::http::routes::consul::HeldTime;
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::Error;
+use crate::operations::hub::InvitedCaller;
 use crate::operations::hub::delivery::{self, Announcer};
 use crate::operations::hub::mirror::{self, ANSWER_BYTES};
-use crate::operations::hub::{InvitedCaller, report};
 use crate::operations::room::Room;
 
 const BOUNDS: Bounds = Bounds { items: MAX_KEYS, bytes: ANSWER_BYTES };
@@ -39,16 +39,12 @@ pub(super) async fn answer(mut call: Call, mut follow: Follow) -> HandlerResult 
     let mut disk = node.database().disk_changes();
     let mut assignments = node.database().edges().assignments();
     let (mut outages, mut stale_at_first) = (call.shared.watchers.outages(), None);
-    let heard = calls_in(&call.body);
     call.release_body();
     let edge = InvitedCaller::new(&mut call.context)?;
-    let listener = edge.listen(&follow.prefixes, heard);
-    let (visibility, mut announcer) = (edge.visibility(), Announcer::new(&edge, &follow));
+    let listener = edge.listen(&follow.prefixes, std::mem::take(&mut follow.calls));
+    let mut announcer = Announcer::new(&edge, &follow);
     if let Some(confirmation) = follow.confirmation.take() {
         delivery::confirm(&edge, &follow.prefixes, confirmation);
-    }
-    if follow.wait && follow.stamp.is_none() {
-        Box::pin(report::note_followed(&edge, &follow.prefixes)).await?;
     }
     let start = Instant::now();
     let (deadline, mut held) = (start + Duration::from_secs(WAIT_SECONDS), Duration::ZERO);
@@ -68,26 +64,24 @@ pub(super) async fn answer(mut call: Call, mut follow: Follow) -> HandlerResult 
         let (mut changes, room) = Box::pin(describe(&edge, &follow, batch, since)).await?;
         let is_whole = changes.settlement == Some(Settlement::Whole);
         changes.announcement = announcement.filter(|_| is_whole);
-        let calls = if is_whole { listener.take_calls(watcher.cursor()) } else { Vec::new() };
-        // Edges of release 0.2 have no stamp, and learn of other groups only in this way.
-        if follow.stamp.is_none() && visibility != edge.visibility() {
-            changes.metadata.clone_from(&follow.prefixes);
+        if is_whole {
+            changes.calls = listener.take_calls(watcher.cursor()).iter().map(for_edge).collect();
         }
         let now = Instant::now();
         let is_passing = follow.is_holding && changes.more && now < start + PASSING_TIME;
-        // Edges before 0.4 never set `was_stale`, so only a change during the wait can end theirs.
+        // A prefix may also become stale, or current, while others stay stale.
         let has_other_stale = *stale_at_first.get_or_insert(changes.stale.len())
             != changes.stale.len()
             || follow.was_stale && changes.stale.is_empty();
         if !(follow.wait || is_passing)
             || changes.is_cut_off != follow.was_cut_off
             || has_other_stale
-            || !(changes.is_empty() && calls.is_empty())
+            || !changes.is_empty()
             || follow.is_holding && is_whole
             || deadline <= now
             || node.database().lifecycle().ending_streams().is_cancelled()
         {
-            return Ok(respond(&follow, Changes { lacks_awaited, ..changes }, &calls, room, held));
+            return Ok(respond(&follow, Changes { lacks_awaited, ..changes }, room, held));
         }
         drop(room);
         if !changes.more {
@@ -165,29 +159,21 @@ fn shorten(batch: &mut Batch) {
     }
 }
 
+fn for_edge(call: &Arc<RollCall>) -> roll_call::Call {
+    roll_call::Call { id: call.id.clone(), prefixes: call.prefixes.clone() }
+}
+
 fn respond(
     follow: &Follow,
     mut changes: Changes,
-    calls: &[Arc<RollCall>],
     room: Room,
     held: Duration,
 ) -> http::Response<axum::body::Body> {
-    let is_empty = changes.is_empty() && calls.is_empty();
-    if is_empty && follow.wait && !follow.is_holding {
+    if changes.is_empty() && follow.wait && !follow.is_holding {
         // Idle edges may pay for each byte.
         changes.settlement = None;
     }
-    let (is_abridged, answer) = (follow.stamp.is_some() && is_empty, Response::Changes(changes));
-    let for_edge = |call: &Arc<RollCall>| roll_call::Call {
-        id: call.id.clone(),
-        prefixes: call.prefixes.clone(),
-    };
-    let calls: Vec<_> = calls.iter().map(for_edge).collect();
-    let body = if is_abridged || !calls.is_empty() {
-        serialize(&with_calls(answer.abridged(), &calls))
-    } else {
-        serialize(&answer)
-    };
+    let body = serialize(&Response::Changes(changes));
     let mut response = with_type(JSON_CONTENT_TYPE, room.hold(body));
     response.extensions_mut().insert(HeldTime(held));
     response

@@ -27,9 +27,7 @@ pub(crate) async fn answer(mut call: Call) -> HandlerResult {
         Request::Changes(follow) => return changes::answer(call, follow).await,
         // Boxed: thousands of waiting requests would otherwise keep the memory for these.
         Request::Report(report) => {
-            let knows_defaults = report.known.is_some();
-            let welcome = Response::Report(Box::pin(report::accept(&edge, *report)).await?.into());
-            return if knows_defaults { json(&welcome.abridged()) } else { json(&welcome) };
+            Response::Report(Box::pin(report::accept(&edge, *report)).await?.into())
         }
         Request::Compare { range, digest } => {
             let comparing = mirror::compare(&edge, &range, digest);
