@@ -1,12 +1,14 @@
 //! Saved logins, plan files, deployments and clusters of earlier releases. `cluster/edges/releases.rs` has their edges.
 
+use std::collections::BTreeSet;
 use std::fs;
 
+use kvs_cli::remote::connect_socket;
 use kvs_core::Format;
 use serde_json::Value;
 
 use super::{expect_answers, expect_export, read};
-use crate::support::{Home, Scene, all_connected, all_converged, kvs, text};
+use crate::support::{DEADLINE, Home, Scene, kvs, text, wait};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_saved_login_reads_what_a_saved_plan_gives_to_its_group() {
@@ -51,14 +53,20 @@ async fn a_cluster_of_three_has_all_its_data_on_every_member_and_the_newest_form
     let mut formats = Vec::new();
     for scene in Scene::of_each_release("cluster") {
         formats.push(read(&scene.site.path("format")));
-        let homes = scene.members::<3>("auth_enabled: false\n");
-        let nodes = homes.each_ref().map(Home::start);
-        all_connected(&nodes.each_ref()).await;
-        for node in &nodes {
-            let newest = Format::NEWEST.number();
-            node.wait_for_status("the newest format", |status| status.format == newest).await;
-        }
-        all_converged(&nodes.each_ref()).await;
+        let homes = scene.members::<3>("auth_enabled: true\n");
+        let _nodes = homes.each_ref().map(Home::start);
+        let have_converged = async || {
+            let mut roots = BTreeSet::new();
+            for home in &homes {
+                let client = connect_socket(&home.data().join("admin.sock"), DEADLINE).ok()?;
+                client.readyz().await.ok()?.then_some(())?;
+                let status = client.cluster().await.ok()?;
+                let is_done = status.life == "serving" && status.format == Format::NEWEST.number();
+                roots.insert(status.root.filter(|_| is_done)?);
+            }
+            (roots.len() == 1).then_some(())
+        };
+        wait::until("all members have the same data and the newest format", have_converged).await;
         // The members have equal digests now, and the last one had to fetch the writes that it missed.
         let ask = |line: &str| homes[2].run(line.split(' '));
         expect_export(ask, &scene.site.path("export.ndjson"));
