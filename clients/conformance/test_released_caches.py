@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from library import COMPLETE, Library
-from proxy import Proxy
+from proxy import Proxy, respond
 
 FOLDERS = sorted((Path(__file__).parent / "released_caches").iterdir())
 COMMON = {
@@ -28,7 +28,8 @@ SETTINGS = COMMON | {"db": {"user": "ann", "password": "sesame"}}
 def test_a_copy_starts_from_the_file_of_any_released_library(
     connect: Callable[..., Library], proxy: Proxy, tmp_path: Path, folder: Path
 ) -> None:
-    proxy.down()
+    # Unlike an outage, such a response ends the wait for the first load at once.
+    proxy.faults = [respond(404)] * 1000
     client = connect(proxy, timeout=1)
     # Releases before 0.5 had only the complete libraries.
     for writer in sorted({*COMPLETE, *(file.stem for file in folder.iterdir())}):

@@ -3,8 +3,8 @@
 use std::{fmt::Write, time::Duration};
 
 use anyhow::{Context, Result, ensure};
-use kvs_load::number::float_len;
 use aws_lc_rs::digest::{SHA256, digest};
+use kvs_load::number::float_len;
 use serde::Deserialize;
 use tokio::{
     task::JoinSet,

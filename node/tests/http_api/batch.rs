@@ -68,7 +68,7 @@ async fn responses_parse_as_types_of_the_client() {
         kvs_client::BatchItem::delete("a"),
         kvs_client::BatchItem::get("never"),
     ];
-    let body = serde_json::to_string(&kvs_client::BatchRequest { items }).unwrap();
+    let body = serde_json::to_string(&kvs_client::BatchRequest { items, atomic: false }).unwrap();
     let answer = send(&node, body).await.expect(200);
     let answer: kvs_client::BatchResponse = serde_json::from_slice(&answer.body).unwrap();
     assert!(matches!(answer.items[0].outcome, Written(_)));

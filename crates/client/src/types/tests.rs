@@ -152,6 +152,8 @@ fn a_revision_has_the_reason_why_it_was_superseded() {
             op: RevisionOp::Delete,
             size: None,
             content_type: None,
+            author: None,
+            author_name: None,
         };
         let text = format!(
             r#"{{"uuid":ID,"timestamp":1,"origin":ID,"current":false,"superseded":"{name}","op":"delete","size":null,"content_type":null}}"#
@@ -170,8 +172,10 @@ fn a_metadata_patch_distinguishes_null_from_absent() {
         group: Field::Set(UUID),
         mode: Some(ModeSetting::Bits(0xF31)),
         ttl: Field::Set("1h".into()),
+        acks: Field::Set("all".into()),
+        sites: Field::Clear,
     };
-    check(&set, r#"{"owner":ID,"group":ID,"mode":3889,"ttl":"1h"}"#);
+    check(&set, r#"{"owner":ID,"group":ID,"mode":3889,"ttl":"1h","acks":"all","sites":null}"#);
     let text = Some(ModeSetting::Text("cdwr--wr---r".into()));
     check(&MetadataPatch { mode: text, ..Default::default() }, r#"{"mode":"cdwr--wr---r"}"#);
 }
@@ -201,7 +205,7 @@ fn batch_items_are_deserialised_as_they_are_serialised() {
     check(&bytes, &text);
     let delete = BatchItem::Delete { key: "a".into(), if_match: Some("*".into()) };
     check(
-        &BatchRequest { items: vec![delete] },
+        &BatchRequest { items: vec![delete], atomic: false },
         r#"{"items":[{"op":"delete","key":"a","if_match":"*"}]}"#,
     );
 }
@@ -259,6 +263,9 @@ fn health_omits_fields_that_the_caller_may_not_read() {
         members: None,
         convergence: None,
         filled: None,
+        format: None,
+        reason: None,
+        problems: None,
     };
     check(&health, r#"{"status":"ok","mode":"normal","version":"0.1.0"}"#);
     health.node_id = Some(UUID);

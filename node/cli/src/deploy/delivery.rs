@@ -267,7 +267,6 @@ mod tests {
             now: 0,
             accepts: None,
             reversals: Vec::new(),
-            nodes_without_holds: Vec::new(),
         }
     }
 

@@ -63,7 +63,6 @@ pub(crate) async fn status(
     Ok(Delivery {
         lacking_acks,
         reversals,
-        nodes_without_holds: Vec::new(),
         deployment: asked.map(|asked| describe(context, &prefix, asked)),
         current: deployed.current_id().map(str::to_owned),
         drifted: drift.as_ref().map(Option::is_some),

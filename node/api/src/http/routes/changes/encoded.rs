@@ -145,7 +145,7 @@ mod tests {
     use kvs_core::fields::{Edited, Field};
     use kvs_core::version_vector::VersionVector;
     use kvs_core::{
-        Command, Decision, Format, Key, Meta, NodeId, Origin, UnixMillis, VersionId, decide, merged,
+        Command, Decision, Key, Meta, NodeId, Origin, UnixMillis, VersionId, decide, merged,
     };
     use uuid::Uuid;
 
@@ -161,7 +161,6 @@ mod tests {
             origin: Origin { node: NodeId::new(Uuid::new_v4()), first_started: UnixMillis(0) },
             purge_horizon: kvs_core::Timestamp::MIN,
             known: &VersionVector::new(),
-            format: Format::NEWEST,
         };
         let put = Command::put(Body::Meta(Meta::default()), VersionId::new(Uuid::new_v4()));
         match decide(None, put.editing(Edited::of(vec![field])), &context) {
