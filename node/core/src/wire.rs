@@ -441,7 +441,7 @@ impl Frame {
             return false;
         }
         let joined = join_parts((self.interval, &self.versions), (next.interval, &next.versions));
-        joined.map(|(interval, versions)| *self = Self { versions, interval, ..*next }).is_some()
+        joined.map(|(interval, versions)| *self = Self { interval, versions, ..*next }).is_some()
     }
 }
 

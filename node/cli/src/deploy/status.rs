@@ -49,11 +49,11 @@ pub(super) async fn run(
             exit::UNCONFIRMED,
         )),
         _ if is_in_check => Ok(()),
-        _ => expect_checked(writer, deployment).await,
+        _ => expect_checked(writer, deployment),
     }
 }
 
-async fn expect_checked(writer: Writer<'_>, deployment: &Deployment) -> CommandResult {
+fn expect_checked(writer: Writer<'_>, deployment: &Deployment) -> CommandResult {
     if deployment.current
         && matches!(deployment.kind(), DeploymentKind::Announcement | DeploymentKind::Barrier)
     {

@@ -47,7 +47,7 @@ fn one_upgrade_raises_the_format_to_the_newest_that_every_member_reads() {
 fn greet_in_format(engine: &mut Engine, host: &mut Empty, format: u8) {
     let membership = engine.members.summary();
     let watermarks = engine.tracker.watermarks(Timestamp::MIN);
-    let hello = Hello { membership, format, watermarks, ..*hello(2, Phase::Serving, at(1).wall) };
+    let hello = Hello { watermarks, membership, format, ..*hello(2, Phase::Serving, at(1).wall) };
     let request = PeerRequest::Hello(Box::new(hello));
     engine.step(Input::Request { peer: node(2), request }, at(1), 0, host);
 }

@@ -105,6 +105,7 @@ fn the_peer_that_synced_the_longest_time_ago_is_next() {
     }
     for peer in engine.peers.values_mut() {
         (peer.sync_priority, peer.next_sync_at) = (SyncPriority::Periodic, Duration::ZERO);
+        peer.wants_seen = false;
     }
     for random in 0..4 {
         engine.next_sync_at = Duration::ZERO;

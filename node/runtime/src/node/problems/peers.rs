@@ -17,12 +17,8 @@ pub(super) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
     let Some(status) = facts.served_cluster() else { return Vec::new() };
     let settings = facts.node.database.settings();
     let cut_off = facts.node.cluster().filter(|_| status.cut_off).map(|cluster| {
-        Problem::new(
-            Code::CutOff,
-            format!("this node is cut off: {}", cluster.why_cut_off(settings)),
-            "check its network, and whether the other members run; if they have new addresses too, add one to \
-             `seed_nodes` and restart this node; its data may be out of date meanwhile",
-        )
+        let cause = format!("this node is cut off: {}", cluster.why_cut_off(settings));
+        Problem::new(Code::CutOff, cause, step_when_cut_off(status))
     });
     let max_age = Duration::from(settings.sync_interval) * ROUND_INTERVALS + MAX_SYNC_DELAY;
     let peers = status.peers.iter().filter_map(|peer| of_peer(status, peer, max_age));
@@ -30,6 +26,14 @@ pub(super) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
     let alone = facts.node.cluster().filter(|_| status.other_members().next().is_none());
     let seeds = alone.into_iter().flat_map(Cluster::seeds_of_other_clusters).map(foreign_seed);
     cut_off.into_iter().chain(peers).chain(seeds).collect()
+}
+
+fn step_when_cut_off(status: &ClusterStatus) -> &'static str {
+    if status.peers.iter().any(|peer| peer.reachable && peer.refusal.is_some()) {
+        return "correct the refusal that `kvs cluster status` shows; its data may be out of date meanwhile";
+    }
+    "check its network, and whether the other members run; if they have new addresses too, add one to \
+     `seed_nodes` and restart this node; its data may be out of date meanwhile"
 }
 
 fn foreign_seed(address: SocketAddr) -> Problem {
@@ -126,6 +130,19 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
+
+    #[test]
+    fn the_network_is_not_blamed_for_a_member_that_refuses_this_node() {
+        for (reachable, blames_network) in [(true, false), (false, true)] {
+            let peer = json!({
+                "id": Uuid::max(), "standing": "joined", "reachable": reachable, "stream": "open", "versions_behind": 0,
+                "refusal": "x",
+            });
+            let peers = vec![serde_json::from_value(peer).unwrap()];
+            let step = step_when_cut_off(&ClusterStatus { peers, ..ClusterStatus::default() });
+            assert_eq!(step.contains("network"), blames_network, "{step}");
+        }
+    }
 
     #[test]
     fn a_peer_has_its_worst_problem_and_a_former_member_has_none() {
