@@ -1,7 +1,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::CommandFactory as _;
-use kvs_testing::released::{self, Break};
+use kvs_testing::releases::{self, Break};
 
 use super::*;
 
@@ -75,8 +75,8 @@ fn lost(commands: &BTreeMap<String, Vec<String>>, root: &clap::Command) -> BTree
 fn the_changelog_names_every_command_and_option_that_is_gone() {
     let mut root = arguments::program();
     root.build();
-    let recorded = std::fs::read(released::last().join("cli.json")).unwrap();
-    released::assert_announced(lost(&serde_json::from_slice(&recorded).unwrap(), &root));
+    let recorded = std::fs::read(releases::last().join("cli.json")).unwrap();
+    releases::assert_announced(lost(&serde_json::from_slice(&recorded).unwrap(), &root));
 }
 
 #[test]

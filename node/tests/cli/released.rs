@@ -11,7 +11,7 @@ use kvs_cli::Failure;
 use kvs_client::ClientError;
 use kvs_core::Format;
 use kvs_system::time::{Clock as _, SystemClock};
-use kvs_testing::released;
+use kvs_testing::releases;
 use serde_json::Value;
 
 use self::interface::lost;
@@ -117,7 +117,7 @@ impl Owner {
 #[test]
 fn data_of_every_release_is_complete_and_in_the_newest_format_after_a_clean_stop_and_after_a_kill()
 {
-    for release in released::all() {
+    for release in releases::all() {
         let version = release.file_name().unwrap().to_str().unwrap();
         for (name, export) in [("clean", "export.ndjson"), ("killed", "export-killed.ndjson")] {
             let owner = Owner::of(&release, name);
@@ -155,7 +155,7 @@ async fn a_command_suspects_an_earlier_release_if_the_node_lacks_a_route() {
 
 #[test]
 fn a_backup_of_every_release_is_verified_without_a_change_and_restored_in_the_newest_format() {
-    for release in released::all() {
+    for release in releases::all() {
         let owner = Owner { machine: Machine::new(), name: "restored" };
         let contents = || -> BTreeMap<_, _> {
             let files = std::fs::read_dir(release.join("backups")).unwrap();
@@ -180,7 +180,7 @@ fn a_backup_of_every_release_is_verified_without_a_change_and_restored_in_the_ne
 
 #[test]
 fn the_configuration_file_of_every_release_is_valid() {
-    for release in released::all() {
+    for release in releases::all() {
         let machine = Machine::new();
         let file = machine.file("config.yaml", &read(&release.join("config-default.yaml")));
         let checked = machine.kvs(["config", "check", text(&file)]).assert().success();
@@ -191,7 +191,7 @@ fn the_configuration_file_of_every_release_is_valid() {
 
 #[test]
 fn the_changelog_names_every_route_setting_and_field_of_a_resource_that_is_gone_or_different() {
-    let (release, project) = (released::last(), Path::new(PROJECT));
+    let (release, project) = (releases::last(), Path::new(PROJECT));
     let api = |file: &Path| {
         let document = json(file);
         serde_json::json!({ "paths": document["paths"], "components": document["components"] })
@@ -204,5 +204,5 @@ fn the_changelog_names_every_route_setting_and_field_of_a_resource_that_is_gone_
         let now = if now.exists() { yaml(&now) } else { serde_json::json!({}) };
         found.extend(lost(before["spec"]["names"]["kind"].as_str().unwrap(), &before, &now));
     }
-    released::assert_announced(found);
+    releases::assert_announced(found);
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use flate2::read::GzDecoder;
 use kvs_system::time::{Clock as _, SystemClock};
-use kvs_testing::released;
+use kvs_testing::releases;
 
 use super::{Home, Site, TestClock};
 
@@ -25,8 +25,8 @@ impl Scene {
     /// Unpacks the scene of each release that has it. The last release must be among them.
     pub(crate) fn of_each_release(name: &str) -> impl Iterator<Item = Self> {
         let is_recorded = move |release: &Path| release.join(format!("{name}.tar.gz")).exists();
-        assert!(is_recorded(&released::last()), "the last release lacks the scene {name}");
-        let releases = released::all().into_iter().filter(move |release| is_recorded(release));
+        assert!(is_recorded(&releases::last()), "the last release lacks the scene {name}");
+        let releases = releases::all().into_iter().filter(move |release| is_recorded(release));
         releases.map(move |release| Self::of(&release, name))
     }
 

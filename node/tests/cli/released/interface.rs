@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kvs_testing::released::Break;
+use kvs_testing::releases::Break;
 use serde_json::{Map, Value};
 
 /// Members with text, which may change.
@@ -278,5 +278,5 @@ fn only_an_entry_of_the_present_version_with_all_names_announces_a_break() {
 fn a_name_that_disappears_without_a_line_in_the_changelog_fails_the_comparison() {
     let old = serde_json::json!({"properties": {"unheardOf": {}}});
     let new = serde_json::json!({"properties": {}});
-    kvs_testing::released::assert_announced(lost("KvsCluster", &old, &new));
+    kvs_testing::releases::assert_announced(lost("KvsCluster", &old, &new));
 }

@@ -4,7 +4,7 @@ use std::fs;
 
 use kvs_client::Client;
 use kvs_edge::status::CopyState;
-use kvs_testing::released;
+use kvs_testing::releases;
 
 use super::{Hub, start_edge, until_error, until_mirrored, until_status, until_value};
 use crate::support::{Disk, DiskFault, Home, Process, Scene, problem, wait};
@@ -151,7 +151,7 @@ async fn an_edge_that_is_not_shared_widens_a_prefix_and_keeps_a_dropped_one() {
 /// In the scene, each edge has mirrored [`NARROW`], has a key of its own, and has stopped pulling when it got [`WIDE`].
 #[tokio::test(flavor = "multi_thread")]
 async fn an_upgrade_from_release_0_2_heals_an_edge_that_took_its_copies_for_its_own_keys() {
-    let hub = Hub::of_scene(Scene::of(&released::folder("0.2.0-5841705"), "widened-edges")).await;
+    let hub = Hub::of_scene(Scene::of(&releases::folder("0.2.0-5841705"), "widened-edges")).await;
     hub.put("config/web/a", "2").await;
     for (number, is_shared, own) in [(2, true, "own"), (3, true, "config/own"), (4, false, "own")] {
         let home = hub.recorded_edge(number);

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use kvs_client::BatchItem;
 use kvs_storage::audit_log::archive::AuditArchives;
-use kvs_testing::released;
+use kvs_testing::releases;
 
 use crate::faults::small_disk;
 use crate::support::{Home, Process, json, wait};
@@ -52,7 +52,7 @@ fn a_new_store_warns_and_then_keeps_its_archives_within_a_tenth_of_the_disk() {
 fn a_store_of_release_0_2_keeps_all_archives() {
     small_disk::with(DISK_MIB, async |folder| {
         let home = home(folder);
-        let archive = File::open(released::folder("0.2.0-5841705").join("data-clean.tar"));
+        let archive = File::open(releases::folder("0.2.0-5841705").join("data-clean.tar"));
         tar::Archive::new(archive.unwrap()).unpack(folder).unwrap();
         let node = home.start_ready().await;
         rewrite(&node, 46).await;
