@@ -1,13 +1,15 @@
 //! Nodes of other clusters, nodes without a cluster file, and random data on the peer port.
 
+use std::fs::{self, Permissions};
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream, UdpSocket};
+use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::time::Duration;
 
 use kvs_client::ClusterFile;
 use rand::RngExt as _;
 
-use crate::support::{Home, PEER_PORT, PORT, Seed, Site, all_connected, all_converged, wait};
+use crate::support::{Home, KVS, PEER_PORT, PORT, Seed, Site, all_connected, all_converged, wait};
 
 /// For responses that may not arrive.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -60,6 +62,32 @@ async fn a_node_on_a_public_address_does_not_start_with_seeds_but_no_cluster_fil
     let error = node.logs(["kvs cluster new --out", "cluster_file"]).await;
     assert!(error.contains("192.0.2.1:8080"), "{error}");
     assert!(!home.data().join("cluster.kvs").exists());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, to run a node as another user"]
+async fn only_nodes_of_one_user_get_the_cluster_file_from_each_other() {
+    let site = Site::new();
+    // The folder of the build may be closed to the guest.
+    let program = site.path("kvs");
+    fs::copy(KVS, &program).unwrap();
+    fs::set_permissions(site.path(""), Permissions::from_mode(0o755)).unwrap();
+    let of_guest = |home: Home| {
+        chown(home.data(), Some(54_321), Some(54_321)).unwrap();
+        let launcher = ["setpriv", "--reuid=54321", "--regid=54321", "--clear-groups"];
+        home.with_program(&program).with_launcher(&launcher)
+    };
+    let joining =
+        |number, seed| site.home(number, &format!("seed_nodes: ['{}:{PORT}']\n", site.ip(seed)));
+    let own = site.home(1, "").start_ready().await;
+    let _foreign = of_guest(site.home(2, "")).start_ready().await;
+    // Root can read the file of the guest, but must not adopt it.
+    for home in [of_guest(joining(3, 1)), joining(4, 2)] {
+        let node = home.start();
+        node.logs(["no cluster file that belongs to the user", "kvs cluster invite"]).await;
+        assert!(!home.data().join("cluster.kvs").exists());
+    }
+    all_connected(&[&own, &joining(5, 1).start()]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -45,8 +45,8 @@ async fn two_nodes_on_one_machine_form_a_cluster() {
     wait::until("the delete is replicated", gone).await;
 
     machine.run(["stop", "node1"]);
-    let log = machine.log("node1");
-    assert!(log.contains("the cluster file was sent to a new node"), "{log}");
+    let log = machine.log("node2");
+    assert!(log.contains("the cluster file was read in the data directory"), "{log}");
     machine.run(["stop", "node2.yaml"]);
     assert!(machine.log("node1").contains("stopped") && machine.log("node2").contains("stopped"));
     for name in ["node1", "node2"] {

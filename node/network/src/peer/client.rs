@@ -73,7 +73,7 @@ impl PeerClient {
         Self { authentication, metrics, limits, tasks, shutdown, arrivals: Arc::default() }
     }
 
-    /// A client of a node that has no cluster file yet. It can only request one, and only on the same
+    /// A client of a node that has no cluster file yet. It can only ask where one is, and only on the same
     /// machine: it cannot authenticate the server.
     pub fn anonymous(
         metrics: Arc<PeerMetrics>,

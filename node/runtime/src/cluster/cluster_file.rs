@@ -1,18 +1,19 @@
 //! Finds, creates or requests the cluster file, which has the secrets of a cluster.
 //!
-//! Nodes on one machine get the file from each other, between loopback addresses: each passes on a file that it
-//! created or received in this way. One that an administrator copied is passed on by nobody, so elsewhere an
+//! Nodes of one user on loopback addresses read the file in each other's data directory (`file_of_seed.rs`): each offers a
+//! file that it created or got in this way. One that an administrator copied is offered by nobody, so elsewhere an
 //! administrator copies it to every node.
+
+pub(super) mod file_of_seed;
 
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use bytes::Bytes;
 use kvs_client::ClusterFile;
 use kvs_config::{Seed, Settings};
 use kvs_core::failure_detector::SeedFailure;
 use kvs_network::failure_detector::resolve;
-use kvs_network::peer::{PeerClient, PeerLimits, PeerMetrics, PeerRoute};
+use kvs_network::peer::{PeerClient, PeerLimits, PeerMetrics};
 use kvs_storage::local::{self, Identity};
 use kvs_storage::store::{Column, Store};
 use kvs_system::config;
@@ -99,14 +100,13 @@ pub fn standalone(settings: &Settings) -> Result<ClusterFile, ClusterError> {
     Ok(file)
 }
 
-/// Requests the cluster file from the seeds until one on this machine returns it. Nothing if the node
-/// stops before.
+/// Asks the seeds until one on this machine names a cluster file that this node may take. Nothing if the node stops before.
 pub(super) async fn request_from_seeds(
     database: &Arc<Database>,
     slot: &ClusterSlot,
     seeds: &[Seed],
 ) -> Option<ClusterFile> {
-    tracing::info!("no cluster file: waiting for a seed on this machine to send its own");
+    tracing::info!("no cluster file: waiting for a seed of the same user on this machine");
     let (tasks, shutdown) =
         (database.lifecycle().tasks().clone(), database.lifecycle().ending_tasks().clone());
     let metrics = Arc::new(PeerMetrics::default());
@@ -124,7 +124,10 @@ pub(super) async fn request_from_seeds(
         for (at, (seed, name)) in seeds.iter().zip(&settings.seed_nodes).enumerate() {
             let requested = shutdown.run_until_cancelled(Box::pin(request(&client, seed))).await?;
             let described = match requested {
-                Ok(file) => return save(database, file),
+                Ok(file) => {
+                    tracing::info!("the cluster file was read in the data directory of {name}");
+                    return save(database, file);
+                }
                 Err(failures) => waiting::describe(name, &failures, settings.port),
             };
             // Logged once: it is normal that a seed has not started yet.
@@ -146,15 +149,11 @@ async fn request(client: &PeerClient, seed: &Seed) -> Result<ClusterFile, Vec<Se
     for address in addresses {
         let requested = async {
             if !address.ip().is_loopback() {
-                return Err("the cluster file is only sent over loopback addresses; run `kvs \
-                            cluster invite` there and `kvs cluster join` here"
-                    .to_owned());
+                return Err(format!("it has no loopback address; {}", file_of_seed::REMEDY));
             }
             let connection =
                 client.connect(address, None).await.map_err(|error| error.explain())?;
-            let text = connection.request(PeerRoute::ClusterFile, Bytes::new()).await;
-            let text = text.map_err(|error| error.explain())?;
-            ClusterFile::parse(&String::from_utf8_lossy(&text)).map_err(|error| error.to_string())
+            file_of_seed::fetch(&connection).await
         };
         match requested.await {
             Ok(file) => return Ok(file),

@@ -19,7 +19,7 @@ pub enum ClusterError {
     #[error(
         "this node is to reach others at {seeds}, and has no cluster file: make one with `kvs \
          cluster new --out {path}`, once for all nodes, and copy it to each of them as \
-         `cluster_file`; only on loopback addresses a seed sends its own",
+         `cluster_file`; only nodes of one user on loopback addresses need no copy",
         path = .path.display()
     )]
     NoFile { seeds: String, path: PathBuf },

@@ -21,7 +21,7 @@ use kvs_storage::store::{Column, Store, StoreError};
 use tokio::sync::{mpsc, watch};
 
 use super::address::PeerPort;
-use super::cluster_file::{self, Source};
+use super::cluster_file::{self, Source, file_of_seed::Offer};
 use super::discovery::Discovery;
 use super::peer_api::PeerApi;
 use super::search::Search;
@@ -70,7 +70,7 @@ pub fn plan(
     Ok(Some(Plan { cluster_file, seeds, port }))
 }
 
-/// Starts at once, or as soon as a seed has sent the cluster file. `client` is the address for
+/// Starts at once, or as soon as the node has the cluster file of a seed. `client` is the address for
 /// clients.
 pub fn start(
     database: &Arc<Database>,
@@ -158,12 +158,13 @@ fn start_with(
     let (file, file_in_use) = watch::channel(file.clone());
     let may_share_file = settings.bind_address.is_loopback()
         && local::cluster::may_share_file(&*database.shared_store())?;
+    let offer = Offer { file: file_in_use, address: server.local_addr() };
     let handler = Arc::new(PeerApi {
         database: database.clone(),
         slot: slot.clone(),
         engine: engine.clone(),
         failure_detector: failure_detector.clone(),
-        cluster_file: may_share_file.then_some(file_in_use),
+        cluster_file: may_share_file.then_some(offer),
         is_link: false,
     });
     if let Some((site, port)) = settings.site.clone().zip(link) {
@@ -271,19 +272,16 @@ fn engine(
 
 /// See [`Config::founding_delay`].
 fn founding_delay(settings: &Settings, store: &dyn Store) -> Result<Option<Duration>, StoreError> {
-    let seed_timeout = Duration::from(settings.seed_timeout);
     if store.last(Column::Data)?.is_some() {
         // A standalone node brings its data into a cluster of its own.
         return Ok(None);
     }
-    if !settings.seed_nodes.is_empty() {
-        return Ok(Some(seed_timeout));
-    }
     // A cluster file that this node has just created cannot be that of an existing cluster.
-    let is_first =
-        local::cluster::may_share_file(store)? && !local::cluster::has_started_over(store)?;
+    let is_first = settings.seed_nodes.is_empty()
+        && local::cluster::may_share_file(store)?
+        && !local::cluster::has_started_over(store)?;
     let search = Duration::from(settings.gossip_interval) * SEARCH_INTERVALS;
-    Ok((!is_first || settings.join_only).then_some(search.min(seed_timeout)))
+    Ok((!is_first || settings.join_only).then_some(search.min(settings.seed_timeout.into())))
 }
 
 /// How this node introduces itself to others.

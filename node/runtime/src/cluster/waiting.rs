@@ -14,7 +14,7 @@ impl ClusterSlot {
     pub fn waits_for(&self, settings: &Settings, status: Option<&ReplicationStatus>) -> String {
         let Some(cluster) = self.get() else {
             let seeds = self.seeds_without_file.lock().unwrap_or_else(PoisonError::into_inner);
-            return with_seeds("a seed node on this machine that sends its cluster file", &seeds);
+            return with_seeds("the cluster file of a seed on this machine", &seeds);
         };
         if let Some(text) = status.and_then(|status| cluster.waits_to_join(status)) {
             return text;
@@ -39,7 +39,9 @@ impl Cluster {
         let mut parts = vec![status.waiting.as_ref()?.to_string()];
         let view = self.failure_detector.view();
         if !view.seeds.is_empty() && view.seeds.iter().all(|seed| *seed == SeedState::ThisNode) {
-            parts.push("`seed_nodes` leads only to this node itself".to_owned());
+            let text = "`seed_nodes` leads only to this node itself, and a node with seeds founds \
+                        no cluster alone";
+            parts.push(text.to_owned());
         }
         parts.extend(status.peers.iter().filter(|peer| peer.reachable).filter_map(|peer| {
             let name = peer.name.clone().unwrap_or_else(|| peer.node.to_string());

@@ -93,7 +93,7 @@ pub fn count_start(store: &dyn Store) -> Result<u64, StoreError> {
     Ok(starts)
 }
 
-/// Whether this node may send the cluster file to others on this machine: no administrator placed it there. The node
+/// Whether this node may offer its cluster file to others on this machine: no administrator placed it there. The node
 /// created it, or got it from a seed on this machine.
 pub fn may_share_file(store: &dyn Read) -> Result<bool, StoreError> {
     Ok(store.get(Column::Local, local::MAY_SHARE_CLUSTER_FILE)?.is_some())
