@@ -245,27 +245,26 @@ settings! {
         advertise_address: Option<AdvertiseAddress> = None;
 
         /// Other members of the cluster to join, as host:port with the port for clients, or as
-        /// `peer://host:port` if the peer port is not 1000 higher. One that responds is enough. Names are
-        /// resolved repeatedly, and all their addresses are used. A new node waits until a member admits it,
-        /// or founds a cluster together with other new nodes. Without seeds, it founds one unless a member finds
-        /// it within seconds.
+        /// `peer://host:port` if the peer port is not 1000 higher. Names are resolved repeatedly, and all their
+        /// addresses are used. A new node joins through any member that responds. It founds a cluster together
+        /// with other new nodes only once every seed has answered that it is empty. Without seeds, it founds one
+        /// unless a member finds it within seconds.
         seed_nodes: Vec<String> = Vec::new();
 
-        /// How long new nodes that reach only each other wait for a seed that does not answer, before they found
-        /// a cluster. That seed may have the data. Shorter: a cluster forms sooner while one of its machines is
-        /// missing, but new nodes may found a second store while the only member restarts.
+        /// Upper limit of the six gossip intervals for which a new node without seeds waits for members that
+        /// look for it, before it founds a cluster. A node with seeds waits for all of them without a limit.
         seed_timeout: Duration = Duration::minutes(1),
             between(Duration::seconds(1), Duration::hours(1));
 
         /// Prevents a new node from founding a cluster: it waits for a member to join. Otherwise, new nodes
-        /// that reach only each other found a second cluster while all members of the first are unreachable.
+        /// found an empty store if all their seeds are empty too, even if the cluster has other members.
         /// Reloaded without a restart.
         join_only: bool = false;
 
         /// File with the secret that all nodes of a cluster share, created by `kvs cluster new`. Only its
         /// owner may have access. Default: cluster.kvs in `data_dir`. If that does not exist, a node on a
-        /// loopback address creates it or gets it from a seed; other nodes do not join a cluster. A relative
-        /// path in a file is relative to the folder of that file.
+        /// loopback address creates it or copies that of a seed which runs as the same user; other nodes do not
+        /// join a cluster. A relative path in a file is relative to the folder of that file.
         cluster_file: Option<PathBuf> = None;
 
         /// Port for other nodes, for both TCP and UDP. Default: port + 1000. 0 selects a free port, which

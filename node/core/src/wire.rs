@@ -298,8 +298,8 @@ pub struct HelloHeader {
     pub is_unused: bool,
     /// The node founds no cluster.
     pub joins_only: bool,
-    /// The node has no data, but knows that the cluster exists.
-    pub knows_cluster: bool,
+    /// The node has no data, but knows that the cluster exists, or has a silent seed that may be a member.
+    pub cluster_may_exist: bool,
     /// The node is leaving, so no other can hand its data over to it.
     pub is_leaving: bool,
     /// The node has a link to another site.
@@ -313,7 +313,7 @@ pub struct HelloHeader {
 
 impl From<u16> for HelloHeader {
     fn from(bits: u16) -> Self {
-        let [is_unused, joins_only, knows_cluster, is_leaving, is_gateway, has_fault] =
+        let [is_unused, joins_only, cluster_may_exist, is_leaving, is_gateway, has_fault] =
             [8, 9, 10, 11, 12, 13].map(|at| (bits >> at) & 1 == 1);
         let (disk_fault, backlog) = match (has_fault, (bits >> 14) as u8) {
             (false, backlog) => (None, backlog),
@@ -324,7 +324,7 @@ impl From<u16> for HelloHeader {
             newest_protocol: bits & 0xff,
             is_unused,
             joins_only,
-            knows_cluster,
+            cluster_may_exist,
             is_leaving,
             is_gateway,
             disk_fault,
@@ -339,7 +339,7 @@ impl From<HelloHeader> for u16 {
             newest_protocol,
             is_unused,
             joins_only,
-            knows_cluster,
+            cluster_may_exist,
             is_leaving,
             is_gateway,
             disk_fault,
@@ -348,7 +348,7 @@ impl From<HelloHeader> for u16 {
         let flags = [
             (is_unused, 8),
             (joins_only, 9),
-            (knows_cluster, 10),
+            (cluster_may_exist, 10),
             (is_leaving, 11),
             (is_gateway, 12),
             (disk_fault.is_some(), 13),

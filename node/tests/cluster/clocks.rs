@@ -57,7 +57,7 @@ fn offline(home: &Home, command: &str) -> std::process::Output {
 #[tokio::test(flavor = "multi_thread")]
 async fn one_wrong_clock_of_three_causes_only_a_warning_that_names_its_node() {
     let site = Site::new();
-    let [first, second, third] = site.cluster::<3>("");
+    let [first, second, third] = site.pair_and_newcomer("");
     let clock = TestClock::new(third);
     let (first, second) = (first.start(), second.start());
     all_connected(&[&first, &second]).await;

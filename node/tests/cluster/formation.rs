@@ -28,13 +28,13 @@ async fn start(home: &Home, random: &mut StdRng) -> Process {
 
 async fn round(random: &mut StdRng) {
     let site = Site::new();
-    let mut homes = site.cluster::<NODES>("");
-    homes.shuffle(random);
-    let late = random.random_range(0..NODES);
+    // Nodes found a cluster before the last one starts only if that is none of their seeds.
+    let is_last_late = random.random_ratio(1, 2);
+    let mut homes = if is_last_late { site.pair_and_newcomer("") } else { site.cluster("") };
+    homes[..NODES - usize::from(is_last_late)].shuffle(random);
     let mut nodes = Vec::new();
     for (index, home) in homes.iter().enumerate() {
-        // A single node waits for others, so at least two must start before the late one.
-        if index > 1 && index > late {
+        if is_last_late && index == NODES - 1 {
             let early: Vec<&Process> = nodes.iter().collect();
             all_connected(&early).await;
             early[0].put("early", "1").await;

@@ -21,10 +21,10 @@ async fn three(site: &Site) -> [Process; 3] {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn three_nodes_form_one_cluster_in_any_order_of_start() {
-    let orders = [[0, 1, 2], [2, 1, 0], [1, 2, 0]];
-    for (order, late) in orders.into_iter().zip([false, true, true]) {
+    let orders = [[0, 1, 2], [2, 1, 0], [1, 0, 2]];
+    for (order, late) in orders.into_iter().zip([false, false, true]) {
         let site = Site::new();
-        let homes = site.cluster::<3>("");
+        let homes = if late { site.pair_and_newcomer("") } else { site.cluster("") };
         let mut nodes: BTreeMap<usize, Process> = BTreeMap::new();
         for (index, number) in order.into_iter().enumerate() {
             if late && index == 2 {

@@ -43,8 +43,7 @@ async fn each_seed_is_named_with_its_last_error_in_health_log_and_status() {
         (format!("{hidden}:{PORT}"), format!("it advertises {wrong}:{PEER_PORT}")),
     ];
     let names = seeds.each_ref().map(|(seed, _)| seed);
-    // Otherwise it founds a cluster if it finds the hidden node still empty, and has the lesser id.
-    let home = site.member(1, 1, &format!("seed_nodes: {names:?}\njoin_only: true\n"));
+    let home = site.member(1, 1, &format!("seed_nodes: {names:?}\n"));
     let node = home.start();
     let errors = seeds.map(|(seed, error)| format!("{seed} ({error}"));
     let errors = errors.each_ref().map(String::as_str);

@@ -40,7 +40,7 @@ async fn all_purged(nodes: &[&Process], before: u64, count: usize) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_member_knows_which_deletes_were_purged_before_it_joined() {
     let site = Site::new();
-    let homes = site.cluster::<3>("tombstone_retention: 1s\n");
+    let homes = site.pair_and_newcomer("tombstone_retention: 1s\n");
     let (first, second) = (homes[0].start(), homes[1].start());
     all_connected(&[&first, &second]).await;
     let mut watch = first.client().watch("", None).await.unwrap();

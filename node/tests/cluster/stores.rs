@@ -29,20 +29,26 @@ async fn stopped_first_of_three(site: &Site, settings: &str) -> [Home; 3] {
     homes
 }
 
+/// The last two of three homes, with only each other as seeds.
+fn without_first_seed([_, second, third]: &[Home; 3]) -> [Home; 2] {
+    let seeds = format!("seed_nodes: ['{}', '{}']\n", second.address(), third.address());
+    [second, third].map(|home| home.with_settings(&seeds))
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn new_nodes_name_the_seed_that_they_wait_for_and_join_it_when_it_is_back() {
+async fn new_nodes_wait_for_a_seed_of_either_and_join_it_when_it_is_back() {
     let site = Site::new();
-    let homes =
-        stopped_first_of_three(&site, "seed_timeout: 1m\nserve_while_syncing: true\n").await;
-    let (second, third) = (homes[1].start(), homes[2].start());
+    let homes = stopped_first_of_three(&site, "serve_while_syncing: true\n").await;
+    let (second, third) = (homes[1].start(), without_first_seed(&homes)[1].start());
     let silent = format!("no answer from {}:{PORT} (peer port", site.ip(1));
+    second.logs(["waits for all its seeds", &silent, "remove them from `seed_nodes`"]).await;
+    third.logs(["waits for the empty node node2"]).await;
     for node in [&second, &third] {
-        let is_named = |waiting: &String| waiting.contains(&silent);
-        node.wait_for_status("the seed", |status| status.waiting.as_ref().is_some_and(is_named))
-            .await;
-        node.logs(["waits for", &silent]).await;
         assert_eq!(read_fails_with(node, "shop/db").await, "503 syncing");
     }
+    let waiting = second.wait_for_problem("waiting").await;
+    assert!(waiting.cause.contains(&silent), "{waiting:?}");
+    assert!(waiting.next_step.contains("`seed_nodes`"), "{waiting:?}");
     let first = homes[0].start();
     all_connected(&[&first, &second, &third]).await;
     third.wait_for_value("shop/db", "1").await;
@@ -52,7 +58,7 @@ async fn new_nodes_name_the_seed_that_they_wait_for_and_join_it_when_it_is_back(
 async fn a_larger_store_without_writes_gives_way_to_the_node_with_the_data() {
     let site = Site::new();
     let homes = stopped_first_of_three(&site, "auth_enabled: true\n").await;
-    let (second, third) = (homes[1].start(), homes[2].start());
+    let [second, third] = without_first_seed(&homes).each_ref().map(Home::start);
     all_ready(&[&second, &third]).await;
     let _first = homes[0].start();
     for home in &homes {
@@ -66,7 +72,7 @@ async fn a_larger_store_without_writes_gives_way_to_the_node_with_the_data() {
 async fn two_stores_with_writes_both_remain_until_a_person_makes_them_one() {
     let site = Site::new();
     let homes = stopped_first_of_three(&site, "").await;
-    let (second, third) = (homes[1].start(), homes[2].start());
+    let [second, third] = without_first_seed(&homes).each_ref().map(Home::start);
     all_connected(&[&second, &third]).await;
     for key in ["only/there", "both/later", "both/earlier"] {
         second.put(key, "\"there\"").await;

@@ -242,7 +242,7 @@ async fn a_node_keeps_serving_after_a_compaction_has_met_damage() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_member_is_ready_only_while_no_other_is_and_hinders_none() {
     let site = Site::new();
-    let [healthy, damaged, empty] = site.cluster("");
+    let [healthy, damaged, empty] = site.pair_and_newcomer("");
     let (first, second) = tokio::join!(healthy.start_ready(), damaged.start_ready());
     put_keys(&first.client()).await;
     all_converged(&[&first, &second]).await;

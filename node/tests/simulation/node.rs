@@ -36,8 +36,6 @@ const CLUSTER: Uuid = Uuid::from_u128(0xc1);
 const DEPTH: u32 = 2;
 const MAX_CLOCK_DRIFT: Duration = Duration::from_mins(1);
 pub(crate) const SYNC_INTERVAL: Duration = Duration::from_secs(2);
-/// Shorter than in a real node, so that faults of some seconds make nodes found clusters apart.
-pub(crate) const SEED_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a node without seeds waits for members that look for it.
 const SEARCH_TIME: Duration = Duration::from_secs(2);
 
@@ -267,7 +265,7 @@ impl Running {
             name: id.to_string(),
             first_started: state.identity.first_started,
             has_seeds,
-            founding_delay: Some(if has_seeds { SEED_TIMEOUT } else { SEARCH_TIME }),
+            founding_delay: Some(SEARCH_TIME),
             join_only: machine.join_only,
             sync_interval: SYNC_INTERVAL,
             catchup_interval: Duration::from_millis(300),

@@ -260,17 +260,18 @@ fn no_write_is_lost_whatever_seeds_nodes_have_and_in_whatever_order_they_start()
 }
 
 #[test]
-fn new_nodes_wait_for_the_only_member_while_it_restarts() {
+fn new_nodes_wait_for_the_only_member_even_if_only_one_has_it_as_a_seed() {
     each_seed("growth", 10, |seed| {
         let mut world = World::new(seed, 3, TOMBSTONE_RETENTION);
         world.machines[0].seeds.clear();
         world.start_within(0, Duration::ZERO);
-        world.run_with_clients(node::SEED_TIMEOUT, false);
+        world.run_with_clients(Duration::from_secs(10), false);
         world.crash(0);
-        for at in 0..3 {
-            world.start_within(at, node::SEED_TIMEOUT / 2);
+        world.machines[2].seeds = vec![1];
+        for at in 1..3 {
+            world.start_within(at, Duration::from_secs(5));
         }
-        world.run_with_clients(2 * node::SEED_TIMEOUT, false);
+        world.run_with_clients(Duration::from_secs(90), false);
         check(&mut world, Duration::from_secs(30))?;
         let stores: BTreeSet<u64> = world.stores.of_process.values().copied().collect();
         if stores.len() == 1 { Ok(String::new()) } else { Err(world.log.join("\n")) }

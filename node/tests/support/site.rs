@@ -77,6 +77,12 @@ impl Site {
         self.members(settings)
     }
 
+    /// The homes of a new cluster whose seeds are the first two, so that these found it without the third.
+    pub(crate) fn pair_and_newcomer(&self, settings: &str) -> [Home; 3] {
+        self.cluster_file("cluster.kvs");
+        [1, 2, 3].map(|number| self.member(number, 2, settings))
+    }
+
     pub(crate) fn members<const N: usize>(&self, settings: &str) -> [Home; N] {
         let count = u8::try_from(N).unwrap();
         std::array::from_fn(|index| self.member(u8::try_from(index + 1).unwrap(), count, settings))

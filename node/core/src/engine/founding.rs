@@ -5,8 +5,9 @@
 //!
 //! - `join_only` is off, there are no `links`, and neither this node nor a reachable one knows that the cluster exists.
 //! - Every reachable node is empty.
-//! - Every seed has answered, or had [`Config::founding_delay`] to do so. A node without seeds waits that long for
-//!   members that look for it.
+//! - Every seed is reachable, however long that takes: a silent one may have the data. The same goes for the seeds of
+//!   the other empty nodes, since these would join the new cluster.
+//! - A node without seeds has waited [`Config::founding_delay`] for members that look for it.
 //! - A node with seeds is not alone.
 //! - Of the nodes that may found a cluster, it has the least id.
 
@@ -37,28 +38,54 @@ pub struct Waiting {
     pub silent_seeds: Vec<String>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WaitReason {
     /// [`Config::join_only`] is set.
     JoinOnly,
     /// [`Config::links`] has addresses.
     Links,
-    /// This node or a reachable one has been in the cluster, or has met a member.
+    /// This node has been in the cluster, or has met a member.
     ClusterExists,
+    /// A seed does not answer.
+    Seeds,
+    /// The empty node with this name has one of the last two reasons.
+    OtherNodeWaits(String),
     /// It may still found a cluster.
     OtherNodes,
 }
 
+impl Waiting {
+    /// How a person ends the wait, if the reason tells that.
+    pub const fn next_step(&self) -> Option<&'static str> {
+        match self.reason {
+            WaitReason::Seeds => Some(
+                "start the seeds that do not answer; only if they have no data or will never return, \
+                 remove them from `seed_nodes` and restart this node",
+            ),
+            WaitReason::OtherNodeWaits(_) => Some("run `kvs cluster status` on that node"),
+            WaitReason::JoinOnly
+            | WaitReason::Links
+            | WaitReason::ClusterExists
+            | WaitReason::OtherNodes => None,
+        }
+    }
+}
+
 impl fmt::Display for Waiting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self.reason {
-            WaitReason::JoinOnly => "a member to join through, since `join_only` is set",
-            WaitReason::Links => "a member to join through, since `links` is set",
-            WaitReason::ClusterExists => {
-                "a member to join through, since its cluster is known to exist"
+        let member = "a member to join through";
+        match &self.reason {
+            WaitReason::JoinOnly => write!(f, "{member}, since `join_only` is set"),
+            WaitReason::Links => write!(f, "{member}, since `links` is set"),
+            WaitReason::ClusterExists => write!(f, "{member}, since its cluster is known to exist"),
+            WaitReason::Seeds => f.write_str("all its seeds, since any of them may have the data"),
+            WaitReason::OtherNodeWaits(name) => {
+                write!(f, "the empty node {name}, which waits for a seed or a member itself")
             }
-            WaitReason::OtherNodes => "other nodes, to join their cluster or to found one",
-        })?;
+            WaitReason::OtherNodes => {
+                f.write_str("other nodes, to join their cluster or to found one")
+            }
+        }?;
         match self.silent_seeds.as_slice() {
             [] => Ok(()),
             seeds => write!(f, "; no answer from {}", seeds.join(", ")),
@@ -68,9 +95,22 @@ impl fmt::Display for Waiting {
 
 impl Engine {
     pub(super) fn note_silent_seeds(&mut self, seeds: Vec<String>) {
+        let has_waited = self.waits_for_seeds();
         if let Stage::Founding(founding, _) = &mut self.stage {
             founding.silent_seeds = Some(seeds);
         }
+        if has_waited != self.waits_for_seeds() {
+            self.send_new_hellos();
+        }
+    }
+
+    /// Whether a silent seed keeps this node and its neighbours from founding a cluster. A site with links leaves the
+    /// founding to another site, whose own seeds decide.
+    pub(super) fn waits_for_seeds(&self) -> bool {
+        let Stage::Founding(founding, _) = &self.stage else { return false };
+        self.config.has_seeds
+            && self.config.links.is_empty()
+            && founding.silent_seeds.as_ref().is_none_or(|seeds| !seeds.is_empty())
     }
 
     /// Asks a member to admit this node, or founds the cluster.
@@ -81,12 +121,9 @@ impl Engine {
         host: &mut H,
     ) -> Result<(), H::Error> {
         let Some(delay) = self.config.founding_delay else { return self.found(now, host) };
-        let seeds_answered = match &self.stage {
-            Stage::Founding(founding, requests) if requests.is_due(now) => {
-                founding.silent_seeds.as_ref().is_some_and(Vec::is_empty)
-            }
-            _ => return Ok(()),
-        };
+        if !self.stage.requests().is_some_and(|requests| requests.is_due(now)) {
+            return Ok(());
+        }
         self.stage.request_next_at(now.uptime + RETRY);
         if let Some(peer) = self.choose_admitting_member(now, random) {
             let hello = self.own_hello(now, host);
@@ -94,7 +131,7 @@ impl Engine {
             self.stage.set_unanswered(Some((peer, request_id)));
             return Ok(());
         }
-        let delay = if self.config.has_seeds && seeds_answered { FOUND_AFTER } else { delay };
+        let delay = if self.config.has_seeds { FOUND_AFTER } else { delay };
         if self.time_in_phase(now) >= delay && self.is_founder() {
             return self.found(now, host);
         }
@@ -149,13 +186,18 @@ impl Engine {
     }
 
     fn wait_reason(&self) -> WaitReason {
-        let is_told = !self.peers_in(|hello| hello.header.knows_cluster).is_empty();
+        let met = self.peers.values().filter(|peer| peer.can_replicate());
+        let mut hellos = met.filter_map(|peer| peer.hello.as_ref());
         if !self.config.links.is_empty() {
             WaitReason::Links
         } else if self.config.join_only {
             WaitReason::JoinOnly
-        } else if self.rejoining.knows_cluster || is_told {
+        } else if self.rejoining.knows_cluster {
             WaitReason::ClusterExists
+        } else if self.waits_for_seeds() {
+            WaitReason::Seeds
+        } else if let Some(hello) = hellos.find(|hello| hello.header.cluster_may_exist) {
+            WaitReason::OtherNodeWaits(hello.name.clone())
         } else {
             WaitReason::OtherNodes
         }

@@ -99,14 +99,15 @@ impl Engine {
     }
 
     pub(super) fn own_hello<H: Host>(&self, now: Now, host: &H) -> Hello {
-        let knows_cluster = self.rejoining.knows_cluster || self.has_left();
+        let cluster_may_exist =
+            self.rejoining.knows_cluster || self.has_left() || self.waits_for_seeds();
         Hello {
             oldest_protocol: OLDEST_PROTOCOL,
             header: HelloHeader {
                 newest_protocol: PROTOCOL,
                 is_unused: self.has_data() && host.is_unused(),
                 joins_only: self.config.join_only || !self.config.links.is_empty(),
-                knows_cluster: knows_cluster && !self.has_data(),
+                cluster_may_exist: cluster_may_exist && !self.has_data(),
                 is_leaving: self.leaving.is_some(),
                 is_gateway: self.is_gateway(),
                 disk_fault: self.disk_fault,

@@ -35,7 +35,7 @@ pub struct Config {
     pub first_started: UnixMillis,
     /// Whether addresses of other nodes are configured: an empty node then founds no cluster alone.
     pub has_seeds: bool,
-    /// How long an empty node waits for seeds that do not answer or, without seeds, for members that look for it.
+    /// How long an empty node without seeds waits for members that look for it. One with seeds waits until all answer.
     /// Nothing for a node that founds a cluster at once, since there can be none for it to join.
     pub founding_delay: Option<Duration>,
     /// Whether the cluster is known to exist: empty nodes that reach only each other then wait for
@@ -92,7 +92,7 @@ pub enum Input {
     SiteOf(NodeId, Option<SiteName>),
     /// The peer is at the address of a seed.
     Seed(NodeId),
-    /// The seeds that have not answered since the start. The nodes at all others were reported as reachable.
+    /// The seeds that do not answer at present. The nodes at all others were reported as reachable.
     SilentSeeds(Vec<String>),
     /// After a restart: the last address of every member and all seeds were tried once.
     Searched {

@@ -147,6 +147,11 @@ impl Roster {
         self.active().any(|identity| identity.gossip == address)
     }
 
+    /// The reachable nodes that have introduced themselves. Only those are reported to the rest of the node.
+    pub(super) fn introduced(&self) -> impl Iterator<Item = &Arc<NodeInfo>> {
+        self.entries.values().filter_map(Entry::current)
+    }
+
     pub(super) fn active(&self) -> impl Iterator<Item = &SwimIdentity> {
         self.entries.values().filter_map(|entry| entry.active.as_ref())
     }

@@ -24,9 +24,10 @@ const EAGER: u32 = 5;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SeedState {
-    /// No attempt has ended yet.
+    /// No attempt has ended yet, or none since the node that last answered became unreachable.
     Untried,
     ThisNode,
+    /// Its nodes are among the reachable ones. An empty node relies on that before it founds a cluster.
     Answers,
     /// The last errors, of at most three addresses.
     Fails(Vec<SeedFailure>),
@@ -83,7 +84,8 @@ impl FailureDetector {
         if address == self.me.gossip {
             return SeedState::ThisNode;
         }
-        if self.roster.is_at(address) {
+        if self.roster.is_at(address) && self.roster.introduced().any(|info| info.gossip == address)
+        {
             return SeedState::Answers;
         }
         let seed = match self.seeds.pulls.get(&address) {
@@ -98,7 +100,10 @@ impl FailureDetector {
         let error = match self.seeds.pulls.get(&seed.gossip) {
             Some(Err(error)) => error.clone(),
             Some(Ok(there)) if there.node != seed.node => "another node answers there".to_owned(),
-            None | Some(Ok(_)) => return SeedState::Answers,
+            _ if self.roster.introduced().any(|info| info.node == seed.node) => {
+                return SeedState::Answers;
+            }
+            None | Some(Ok(_)) => return SeedState::Untried,
         };
         SeedState::Fails(vec![SeedFailure::WrongAddress { address: seed.gossip, error }])
     }

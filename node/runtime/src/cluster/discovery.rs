@@ -72,6 +72,10 @@ impl Discovery {
                 event = events.recv() => match event {
                     Ok(Event::Up(node)) => self.report_up(&node).await,
                     Ok(Event::Down(node)) => {
+                        // An empty node must know that a seed is silent before it stops waiting for that seed's hello.
+                        if !self.engine.latest().phase.has_data() {
+                            self.report_view().await;
+                        }
                         self.engine.input(Input::Unreachable(node.node)).await;
                         self.report_members().await;
                     }

@@ -37,19 +37,24 @@ fn founds_at(engine: &mut Engine, host: &mut Empty, header: HelloHeader) -> Opti
 }
 
 #[test]
-fn empty_nodes_give_a_silent_seed_a_minute_and_name_it() {
+fn empty_nodes_name_a_silent_seed_and_found_no_cluster_until_it_answers() {
     let mut host = Empty::default();
     let mut engine = engine(&host, true, false);
     engine.step(Input::SilentSeeds(vec!["db1:8080".to_owned()]), at(0), 0, &mut host);
     let waiting = engine.status(at(0)).waiting.unwrap().to_string();
     assert!(waiting.ends_with("no answer from db1:8080"), "{waiting}");
-    assert_eq!(founds_at(&mut engine, &mut host, PROTOCOL.into()), Some(60));
+    assert_eq!(founds_at(&mut engine, &mut host, PROTOCOL.into()), None);
+    assert!(engine.own_hello(at(200), &host).header.cluster_may_exist);
+    engine.step(Input::SilentSeeds(Vec::new()), at(200), 0, &mut host);
+    let request = PeerRequest::Hello(hello(2, Phase::Uninitialized, at(201).wall));
+    engine.step(Input::Request { peer: node(2), request }, at(201), 0, &mut host);
+    assert_eq!(engine.phase(), Phase::Serving);
 }
 
 #[test]
-fn no_cluster_is_founded_beside_a_node_that_knows_of_one() {
+fn no_cluster_is_founded_beside_a_node_for_which_one_may_exist() {
     let mut host = Empty::default();
-    let header = HelloHeader { knows_cluster: true, ..PROTOCOL.into() };
+    let header = HelloHeader { cluster_may_exist: true, ..PROTOCOL.into() };
     assert_eq!(founds_at(&mut engine(&host, true, false), &mut host, header), None);
 }
 

@@ -39,6 +39,14 @@ fn a_seed_has_its_last_error_until_it_answers() {
 }
 
 #[test]
+fn a_seed_no_longer_answers_once_its_node_is_down() {
+    let mut node = with_seed(&[address(2)]);
+    answer(&mut node, address(2), 2);
+    node.roster.set_down(info(2).identity());
+    assert_eq!(node.seeds(), [SeedState::Untried]);
+}
+
+#[test]
 fn all_addresses_of_one_family_must_answer() {
     let ipv6: SocketAddr = "[fd00::2]:9080".parse().unwrap();
     let mut node = with_seed(&[ipv6, address(1), address(2), address(3)]);

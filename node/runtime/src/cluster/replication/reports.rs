@@ -12,7 +12,10 @@ pub(super) fn log(report: &Report) {
              replicate. To make them one, run `kvs cluster rejoin` on each node of one store, and then \
              `kvs cluster merge` there. To keep them separate, correct `seed_nodes`"
         ),
-        Report::Waiting(waiting) => tracing::info!("this node is empty, and waits for {waiting}"),
+        Report::Waiting(waiting) => {
+            let next_step = waiting.next_step().map_or_default(|step| format!("; {step}"));
+            tracing::info!("this node is empty, and waits for {waiting}{next_step}");
+        }
         Report::Refused { peer, refusal, by: RefusedBy::ThisNode } => {
             tracing::warn!(%peer, %refusal, "a peer was refused");
         }

@@ -1,5 +1,7 @@
 //! Problems with the phase and the mode of this node.
 
+use kvs_core::engine::Waiting;
+
 use super::{Code, Facts, Problem};
 use crate::database::Database;
 
@@ -24,7 +26,9 @@ fn not_synced(facts: &Facts<'_>) -> Option<Problem> {
     let what = node.cluster.waits_for(node.database.settings(), status);
     let cause = format!("this node does not serve yet: it waits for {what}");
     Some(if status.is_none_or(|status| status.waiting.is_some() || status.stall.is_some()) {
-        let next_step = "if this lasts, check the other nodes, the cluster file, the addresses and the firewalls";
+        let next_step = status.and_then(|status| status.waiting.as_ref()).and_then(Waiting::next_step).unwrap_or(
+            "if this lasts, check the other nodes, the cluster file, the addresses and the firewalls",
+        );
         Problem::new(Code::Waiting, cause, next_step)
     } else {
         Problem::new(Code::Syncing, cause, "use another node meanwhile")
