@@ -13,7 +13,7 @@
 //! | `Audit` | JSON: `node/storage/src/audit_log/heads.rs` |
 //! | `Status` | JSON of `ClusterStatus` in the client crate |
 //! | `OperatorCommand`, `Relay` | JSON: `crates/client/src/types/operator.rs` |
-//! | `ClusterFile` | the text of the file |
+//! | `ClusterFile` | `node/runtime/src/cluster/cluster_file/file_of_seed.rs` |
 //!
 //! Nodes also send datagrams, to find out which of them can be reached: `failure_detector/codec.rs`.
 
@@ -62,7 +62,7 @@ pub enum PeerRoute {
     Join,
     /// Completes a sync: the sender has everything on disk. Called `agree` on the wire.
     ConfirmSync,
-    /// Returns the cluster file to a new node on the same machine. Called `birth` on the wire.
+    /// Tells a new node on the same machine where the cluster file is. Called `birth` on the wire.
     ClusterFile,
     /// Returns the node's view of the cluster.
     Status,
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_cluster_file_is_returned_without_a_certificate() {
+    fn only_the_place_of_the_cluster_file_is_returned_without_a_certificate() {
         let open = PeerRoute::all().filter(|route| route.callers() == Callers::ThisMachine);
         assert_eq!(open.collect::<Vec<_>>(), [PeerRoute::ClusterFile]);
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use kvs_client::{ClusterFile, ErrorCode};
+use kvs_client::ErrorCode;
 use kvs_core::NodeId;
 use kvs_core::engine::{self, needs_engine};
 use kvs_core::failure_detector::NodeInfo;
@@ -14,8 +14,8 @@ use kvs_network::failure_detector::FailureDetector;
 use kvs_network::peer::{ErrorReply, PeerCaller, PeerHandler, PeerReply, PeerRole, PeerRoute};
 use kvs_storage::audit_log::{self, ProofError};
 use serde::de::DeserializeOwned;
-use tokio::sync::watch;
 
+use super::cluster_file::file_of_seed::{self, Offer};
 use super::{ClusterSlot, site_leave, site_rejoin, wrong_seeds};
 use crate::cluster::replication::{EngineHandle, NodeHost, log_stream};
 use crate::database::Database;
@@ -27,7 +27,7 @@ pub(super) struct PeerApi {
     pub(super) engine: EngineHandle,
     pub(super) failure_detector: FailureDetector,
     /// Set if other nodes on this machine may have the cluster file.
-    pub(super) cluster_file: Option<watch::Receiver<ClusterFile>>,
+    pub(super) cluster_file: Option<Offer>,
     /// Whether the requests come from other sites.
     pub(super) is_link: bool,
 }
@@ -41,7 +41,7 @@ impl PeerHandler for PeerApi {
     ) -> BoxFuture<'_, PeerReply> {
         Box::pin(async move {
             let reply = match (route, caller.role.clone()) {
-                (PeerRoute::ClusterFile, _) => self.cluster_file(),
+                (PeerRoute::ClusterFile, _) => self.cluster_file(&body),
                 (PeerRoute::Members, PeerRole::Node(node)) => self.members(node, &body).await,
                 (PeerRoute::Status, _) => self.status().await,
                 (PeerRoute::Audit, PeerRole::Node(node)) => {
@@ -126,15 +126,10 @@ impl PeerApi {
         log_stream::serve(self.database.clone(), &self.engine, peer, body).map(PeerReply::Stream)
     }
 
-    /// Returns the cluster file to a node on this machine that has none.
-    fn cluster_file(&self) -> Reply {
-        let file = self.cluster_file.as_ref().ok_or_else(|| {
-            let text =
-                "the cluster file of this node was copied by hand; copy it to the new node too";
-            ErrorReply::new(403, "no-birth", text)
-        })?;
-        tracing::info!("the cluster file was sent to a new node on this machine");
-        Ok(PeerReply::Message(file.borrow().to_text().into()))
+    /// Tells a new node on this machine where the cluster file is.
+    fn cluster_file(&self, body: &[u8]) -> Reply {
+        let data_dir = &self.database.settings().data_dir;
+        file_of_seed::answer(self.cluster_file.as_ref(), data_dir, body).map(PeerReply::Message)
     }
 
     /// Exchanges lists of known nodes.
