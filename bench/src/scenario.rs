@@ -79,9 +79,9 @@ pub enum Scenario {
     IdleStreams,
     /// Time until one change has reached all watchers, beside Consul
     FanOut,
-    /// Write throughput of three nodes with `acks=majority`, beside etcd and Consul
+    /// Write throughput of three nodes that write to two disks, beside etcd and Consul
     ClusterMajority,
-    /// Write throughput of three nodes, without and with `acks`
+    /// Write throughput of three nodes, by default and with `acks=1`
     ClusterThroughput,
     /// Time until a write is visible on three nodes
     ClusterVisible,

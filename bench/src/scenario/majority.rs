@@ -20,8 +20,8 @@ pub(super) async fn measure(options: &Options, products: &[Product]) -> Result<S
     let keys = options.keys.unwrap_or(FEW_KEYS);
     let method = format!(
         "Clients write to {} keys of three servers, which share the cores and the disk of one \
-         machine. Each store acknowledges a write once two servers have it on disk, for which KVS \
-         gets `?acks=majority`. etcd and Consul also put all writes into one order, which KVS does \
+         machine. Each store acknowledges a write once two servers have it on disk, which is the \
+         default of all three. etcd and Consul also put all writes into one order, which KVS does \
          not. Each server gets a third of the connections. Followers pass writes on to their \
          leader, so etcd and Consul are also measured with all connections to the leader.",
         count(keys)
@@ -44,7 +44,7 @@ pub(super) async fn measure(options: &Options, products: &[Product]) -> Result<S
             let name = format!("{} (leader only)", product.name());
             cases.extend([case, Case::new(name, servers, load(&servers[..1]))]);
         } else {
-            cases.push(case.with_suffix("?acks=majority"));
+            cases.push(case);
         }
     }
     let title = format!("Durable PUT to a majority, {CONNECTIONS} connections");

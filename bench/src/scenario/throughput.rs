@@ -24,8 +24,8 @@ pub(super) async fn measure(options: &Options, builds: &[Product]) -> Result<Sec
     let keys = options.keys.unwrap_or(FEW_KEYS);
     let method = format!(
         "Clients write to {} keys, with a third of the connections to each node. Every node stores \
-         every write, and all nodes share the cores and the disk of one machine. With `acks=2`, a \
-         write is acknowledged once two nodes have it on disk.",
+         every write, and all nodes share the cores and the disk of one machine. By default, a \
+         write is acknowledged once two nodes have it on disk, and with `acks=1` once one has.",
         count(keys)
     );
     let mut section = Section::new("Three nodes: writes", method);
@@ -40,11 +40,11 @@ pub(super) async fn measure(options: &Options, builds: &[Product]) -> Result<Sec
     let mut cases = vec![
         case("1 node", slice::from_ref(&single)),
         case("3 nodes", &clusters[0]),
-        case("3 nodes, `acks=2`", &clusters[0]).with_suffix("?acks=2"),
+        case("3 nodes, `acks=1`", &clusters[0]).with_suffix("?acks=1"),
     ];
     if let Some(baseline) = clusters.get(1) {
         cases.push(case("3 nodes of the baseline", baseline));
-        cases.push(case("3 nodes of the baseline, `acks=2`", baseline).with_suffix("?acks=2"));
+        cases.push(case("3 nodes of the baseline, `acks=1`", baseline).with_suffix("?acks=1"));
     }
     let title = format!("Durable PUT, {CONNECTIONS} connections");
     compare(options, &mut section, title, &cases).await?;
