@@ -14,7 +14,8 @@ pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Args)]
 pub(crate) struct AckOptions {
-    /// Wait until this many nodes have the change on disk: a number, or `majority` or `all` of this site
+    /// Wait until this many nodes have the change on disk: a number, or `majority` or `all` of this site. Without
+    /// it, the node waits up to a second for one other node, and succeeds either way
     #[arg(long, value_name = "NODES")]
     acks: Option<String>,
 

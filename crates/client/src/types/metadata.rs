@@ -38,7 +38,8 @@ pub struct Metadata {
     pub uuid: Option<Uuid>,
     /// The key that this metadata is set on: this key or one above it. `null` for the defaults.
     pub governed_by: Option<String>,
-    /// On how many nodes a write must be on disk before it is acknowledged, unless it says so itself. `null` for one.
+    /// On how many nodes a write must be on disk before it is acknowledged, unless it says so itself. With `null`, it
+    /// waits up to a second for one other node, and succeeds either way.
     #[serde(default)]
     #[cfg_attr(feature = "openapi", schema(schema_with = super::schema::acks))]
     pub acks: Option<String>,

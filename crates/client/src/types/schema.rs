@@ -167,7 +167,7 @@ const COUNT: [Type; 2] = [Type::String, Type::Null];
 const NEW_COUNT: [Type; 3] = [Type::String, Type::Integer, Type::Null];
 
 pub(super) fn acks() -> ObjectBuilder {
-    let about = "On how many nodes a write must be on disk before it is acknowledged, unless it says so itself. `null` for one.";
+    let about = "On how many nodes a write must be on disk before it is acknowledged, unless it says so itself. With `null`, it waits up to a second for one other node, and succeeds either way.";
     count(COUNT, "|majority|all", about)
 }
 

@@ -48,8 +48,12 @@ pub async fn respond(app: App, request: Request) -> Response<Body> {
     let mut exchange = Exchange::begin(&app, &mut head);
     let result = handle(app, head, &mut body, &mut exchange).await;
     // The action of an administrator is on disk before the response is sent.
-    let result = exchange.record_in_audit_log(result).await;
+    let mut result = exchange.record_in_audit_log(result).await;
     exchange.complete_session(result.is_err()).await;
+    // Every kind of write passes here. Its session is complete, so the member that confirms it can serve the client.
+    if let Ok(response) = &mut result {
+        exchange.wait_for_second_copy(response).await;
+    }
     // From here on, errors are treated like other responses: they have a session and a rate limit, too.
     let mut response = result.unwrap_or_else(|problem| exchange.error_response(&problem));
     exchange.add_headers(response.headers_mut());

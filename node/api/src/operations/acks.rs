@@ -1,6 +1,7 @@
 //! On how many nodes, and at how many sites, a write is on disk when it is acknowledged.
 
 use std::num::NonZeroU8;
+use std::time::Duration;
 
 use kvs_core::{Key, RequiredAcks};
 use kvs_runtime::cluster::replication::Copies;
@@ -25,9 +26,14 @@ impl AckParameters {
     }
 }
 
-/// The copies that a write waits for; nothing if neither the request nor the metadata asks for any.
+/// What the writes of a request wait for.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Acks(pub(crate) Option<Copies>);
+pub(crate) struct Acks {
+    /// The copies without which they fail; nothing if neither the request nor the metadata asks for any.
+    pub(crate) needed: Option<Copies>,
+    /// Whether that takes the place of the wait for a second copy: each write has `acks`, or needs such a copy anyway.
+    replaces_default: bool,
+}
 
 impl Acks {
     /// What writes of `keys` need: what the request asks for, else the most that their metadata does.
@@ -38,13 +44,19 @@ impl Acks {
     ) -> Result<Self, Error> {
         let (members, _) = members(&context.node);
         let mut needed = asked.copies(members);
+        let mut has_key_without_acks = false;
         for key in keys {
+            let mut of_key = asked;
             if let Some(meta) = context.database().defaults_for(key).await? {
-                let (acks, sites) = (asked.acks.or(meta.acks), asked.sites.or(meta.sites));
-                needed = needed.and(AckParameters { acks, sites }.copies(members));
+                of_key.acks = asked.acks.or(meta.acks);
+                of_key.sites = asked.sites.or(meta.sites);
             }
+            has_key_without_acks |= of_key.acks.is_none();
+            needed = needed.and(of_key.copies(members));
         }
-        Ok(Self((needed != Copies::NONE).then_some(needed)))
+        let needs_others = needed.nodes > 1 || needed.sites > 1;
+        let replaces_default = needs_others || needed.nodes == 1 && !has_key_without_acks;
+        Ok(Self { needed: (needed != Copies::NONE).then_some(needed), replaces_default })
     }
 
     /// The same before a write. If fewer nodes or sites can be reached, nothing is written.
@@ -54,7 +66,7 @@ impl Acks {
         keys: impl Iterator<Item = &Key>,
     ) -> Result<Self, Error> {
         let acks = Self::of(context, asked, keys).await?;
-        let Some(needed) = acks.0 else { return Ok(acks) };
+        let Some(needed) = acks.needed else { return Ok(acks) };
         let (_, reachable) = members(&context.node);
         if reachable.sites < needed.sites {
             return Err(Error::TooFewSites { needed: needed.sites, reachable: reachable.sites });
@@ -67,6 +79,15 @@ impl Acks {
             }
         }
         Ok(acks)
+    }
+
+    /// Waits for the needed copies of the writes so far, for at most `limit`. Returns how many there are.
+    pub(crate) async fn wait(self, context: &Context, limit: Duration) -> Copies {
+        let Some(needed) = self.needed else { return Copies::NONE };
+        if self.replaces_default {
+            context.session.skip_second_copy();
+        }
+        context.node.wait_for_acks(needed, limit).await
     }
 }
 

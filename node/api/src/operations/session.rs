@@ -22,6 +22,8 @@ struct State {
     is_of_rules: bool,
     /// What the node had accepted before the request, while that may write more.
     accepted_before: Option<Session>,
+    /// Whether the request may have written, and no `acks` has decided how many copies that needs.
+    awaits_second_copy: bool,
 }
 
 impl State {
@@ -54,7 +56,9 @@ impl SessionState {
             node.write_after(&session).await?;
         }
         let accepted = is_of_data.then(|| node.accepted());
-        self.lock().accepted_before = accepted;
+        let mut state = self.lock();
+        state.accepted_before = accepted;
+        state.awaits_second_copy = true;
         Ok(())
     }
 
@@ -72,9 +76,21 @@ impl SessionState {
         }
     }
 
-    /// Keeps the writes of other clients out of the session, for a request that writes nothing despite its method.
+    /// Marks a request that writes nothing despite its method. The writes of other clients stay out of its session, and it
+    /// does not wait for their copies.
     pub(crate) fn write_nothing(&self) {
-        self.lock().accepted_before = None;
+        let mut state = self.lock();
+        state.accepted_before = None;
+        state.awaits_second_copy = false;
+    }
+
+    /// Marks a request whose `acks` replaces the wait for a second copy.
+    pub(crate) fn skip_second_copy(&self) {
+        self.lock().awaits_second_copy = false;
+    }
+
+    pub(crate) fn awaits_second_copy(&self) -> bool {
+        self.lock().awaits_second_copy
     }
 
     /// Lets a write replace what the client knows and this node lacks.

@@ -19,6 +19,10 @@ pub(crate) const ACKS: HeaderName = HeaderName::from_static("kvs-acks");
 /// At how many sites it was, if it was to wait for sites.
 pub(crate) const SITES: HeaderName = HeaderName::from_static("kvs-sites");
 
+/// Describes what a write without `acks` waits for.
+pub(crate) const SECOND_COPY: &str =
+    "the node waits up to a second for one reachable member of its site, and succeeds either way";
+
 /// Takes the parameters `acks` and `sites`.
 pub(crate) fn take(call: &mut Call) -> Result<AckParameters, Problem> {
     let acks = call.query.take("acks").map(|text| text.parse()).transpose();
@@ -49,13 +53,13 @@ pub(crate) async fn of_parameter(call: &mut Call) -> Result<Acks, Problem> {
     Ok(Acks::check(call, asked, iter::empty()).await?)
 }
 
-/// Waits for the copies after the last write of a request. If they are too few in time, the status is 202: the write
-/// stands.
+/// Waits for the copies that `acks` or `sites` asks for, after the last write of a request. If they are too few in time,
+/// the status is 202: the write stands.
 pub(crate) async fn wait(call: &Call, acks: Acks, mut response: Response<Body>) -> Response<Body> {
-    let Acks(Some(needed)) = acks else { return response };
+    let Some(needed) = acks.needed else { return response };
     call.session.end_writes(&call.node);
     let limit = session::longest_wait(&call.node, &call.headers);
-    let copies = call.node.wait_for_acks(needed, limit).await;
+    let copies = acks.wait(call, limit).await;
     if !copies.are_at_least(needed) {
         *response.status_mut() = StatusCode::ACCEPTED;
     }
@@ -68,12 +72,12 @@ pub(crate) async fn wait(call: &Call, acks: Acks, mut response: Response<Body>) 
 
 /// Describes the parameters and the responses of a write.
 pub(crate) fn describe(operation: Description) -> Description {
-    describe_with(operation, "as in the key's metadata, else only the node that receives it")
+    describe_with(operation, &format!("as in the key's metadata, else {SECOND_COPY}"))
 }
 
 /// The same for a write to which the metadata of its key does not apply.
 pub(crate) fn describe_without_default(operation: Description) -> Description {
-    describe_with(operation, "only the node that receives it")
+    describe_with(operation, SECOND_COPY)
 }
 
 fn describe_with(operation: Description, default: &str) -> Description {

@@ -15,9 +15,11 @@ use super::session::RequestSession;
 use super::unread_body::UnreadBody;
 use super::{cut_off, rate_limit};
 use crate::http::app::SharedState;
+use crate::http::handler::acks::ACKS;
+use crate::http::handler::short_bytes::header_number;
 use crate::http::routes::changes::sse;
 use crate::http::routes::consul::{self, ConsulRequest};
-use crate::http::{App, HandlerResult, Problem};
+use crate::http::{Access, App, HandlerResult, Problem};
 
 /// What is kept of a request to finish its response, since the handler consumes the request itself.
 pub(super) struct Exchange {
@@ -61,6 +63,22 @@ impl Exchange {
     /// Adds what the client knows after this result to its session.
     pub(super) async fn complete_session(&self, has_failed: bool) {
         self.session.state.complete(&self.node, has_failed).await;
+    }
+
+    /// Lets a write wait for one other member, unless its `acks` has decided what it waits for.
+    pub(super) async fn wait_for_second_copy(&self, response: &mut Response<Body>) {
+        let (Some(route), Some(cluster)) = (self.audit.route, self.node.cluster()) else { return };
+        // Some reads have the method `POST`, for their body.
+        let is_read =
+            self.method.is_safe() || matches!(route.access, Access::Keys(_)) && !route.changes();
+        if is_read || !self.session.state.awaits_second_copy() {
+            return;
+        }
+        let copies = cluster.acks.wait_for_second_copy(self.node.database()).await;
+        // Other routes may return 202, which clients take for too few acknowledgements if it has this header.
+        if let Some(copies) = copies.filter(|_| self.session.is_of_data) {
+            response.headers_mut().insert(ACKS, header_number(copies as u64));
+        }
     }
 
     /// A problem document, or plain text for a Consul client.

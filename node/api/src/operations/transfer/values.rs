@@ -178,8 +178,8 @@ impl Transfer<'_> {
 
     /// Waits until other nodes have the writes so far.
     async fn wait_for(&self, acks: Acks) -> Result<(), Error> {
-        let Acks(Some(needed)) = acks else { return Ok(()) };
-        if !self.context.node.wait_for_acks(needed, self.longest_wait).await.are_at_least(needed) {
+        let Some(needed) = acks.needed else { return Ok(()) };
+        if !acks.wait(self.context, self.longest_wait).await.are_at_least(needed) {
             let reason = "the last writes are on fewer nodes than `acks` or `sites` asks for";
             return Err(Error::Incomplete(reason.to_owned()));
         }

@@ -6,10 +6,13 @@
 //!
 //! For another site, its gateway confirms, and the gateway of this site passes the request on. Such requests overlap, so
 //! that a write waits for only one round trip.
+//!
+//! A write that does not say how many nodes it needs waits for a [second copy](second_copy), as far as that is possible.
 
 mod answer;
 mod pace;
 mod request;
+mod second_copy;
 
 use std::collections::HashMap;
 use std::pin::pin;
@@ -22,7 +25,7 @@ use kvs_core::engine::Coverage;
 use kvs_core::{NodeId, Timestamp};
 use kvs_network::peer::PeerRoute;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use self::pace::Pace;
 use self::request::{ConfirmRequest, read_timestamp};
@@ -115,32 +118,42 @@ impl Acks {
         needed: Copies,
         limit: Duration,
     ) -> Confirmed {
+        let deadline = Instant::now() + limit;
+        self.wait_until(database, up_to, needed, move |_: &Coverage| deadline).await
+    }
+
+    /// As [`Self::wait`], with a deadline that may depend on the members.
+    async fn wait_until(
+        self: &Arc<Self>,
+        database: &Database,
+        up_to: Timestamp,
+        needed: Copies,
+        deadline: impl Fn(&Coverage) -> Instant,
+    ) -> Confirmed {
         let started = Instant::now();
-        let deadline = started + limit;
         let mut confirmed = self.confirmed.subscribe();
-        let mut retry = pin!(sleep_until(deadline.min(started + RETRY)));
+        let mut retry = pin!(sleep_until(started + RETRY));
         let mut ask_all_at = None;
         loop {
             confirmed.mark_unchanged();
             let coverage = self.engine.latest().coverage.clone();
             let members = self.members_with(&coverage, up_to);
             let copies = Copies::on(1 + members.local.len(), members.remote.len());
-            if copies.are_at_least(needed) || Instant::now() >= deadline {
+            if copies.are_at_least(needed) {
+                return members;
+            }
+            let deadline = deadline(&coverage);
+            if Instant::now() >= deadline {
                 return members;
             }
             match ask_all_at {
                 _ if needed.nodes <= 1 => {}
                 None => {
                     let patience = self.ask_first(database, &coverage, needed.nodes - 1, up_to);
-                    let at = *ask_all_at.insert(started + patience);
-                    retry.as_mut().reset(deadline.min(at));
+                    retry.as_mut().reset(*ask_all_at.insert(started + patience));
                 }
                 Some(at) if Instant::now() < at => {}
-                Some(_) => {
-                    for target in coverage.confirming.iter().copied() {
-                        self.ask(database, Path { target, gateway: None }, up_to);
-                    }
-                }
+                Some(_) => self.ask_all(database, &coverage, up_to),
             }
             // Other sites stand in for members of this one only if these are too few or slow.
             let is_short =
@@ -151,10 +164,13 @@ impl Acks {
                     self.ask(database, path, up_to);
                 }
             }
+            if deadline < retry.deadline() {
+                retry.as_mut().reset(deadline);
+            }
             // Either way, the number is checked again.
             tokio::select! {
                 biased;
-                () = &mut retry => retry.as_mut().reset(deadline.min(Instant::now() + RETRY)),
+                () = &mut retry => retry.as_mut().reset(Instant::now() + RETRY),
                 _ = confirmed.changed() => {}
             }
         }
@@ -184,6 +200,12 @@ impl Acks {
         patience
     }
 
+    fn ask_all(self: &Arc<Self>, database: &Database, coverage: &Coverage, up_to: Timestamp) {
+        for target in coverage.confirming.iter().copied() {
+            self.ask(database, Path { target, gateway: None }, up_to);
+        }
+    }
+
     /// Asks a member to confirm, unless it is asked already: then it is asked again later.
     fn ask(self: &Arc<Self>, database: &Database, path: Path, up_to: Timestamp) {
         let mut peers = self.lock();
@@ -210,19 +232,43 @@ impl Acks {
                 Some(_) => timeout(OVERLAP_INTERVAL, requests.next()).await,
             };
             let Ok(up_to) = reply else { continue };
-            let mut peers = self.lock();
-            let progress = peers.entry(path.target).or_default();
-            progress.pace.note_reply(up_to.flatten().is_some(), Instant::now());
-            let Some(up_to) = up_to.flatten() else {
-                // A request that still waits asks again.
-                progress.is_asked = false;
-                return;
-            };
-            progress.confirmed = progress.confirmed.max(up_to);
-            self.confirmed.send_replace(());
+            let up_to = up_to.flatten();
+            self.note_reply(path.target, up_to);
+            if up_to.is_none() {
+                if !self.asks_again(path) {
+                    return;
+                }
+                sleep(RETRY).await;
+                asked = Timestamp::MIN;
+            }
         }
         // HTTP/2 closes a connection on which many requests are cancelled.
         requests.count().await;
+    }
+
+    /// `up_to` is what the member has confirmed, or nothing if the request has failed.
+    fn note_reply(&self, peer: NodeId, up_to: Option<Timestamp>) {
+        let mut peers = self.lock();
+        let progress = peers.entry(peer).or_default();
+        progress.pace.note_reply(up_to.is_some(), Instant::now());
+        let Some(up_to) = up_to else { return };
+        progress.confirmed = progress.confirmed.max(up_to);
+        drop(peers);
+        self.confirmed.send_replace(());
+    }
+
+    /// Whether a request that has failed is repeated. A reachable member of this site is asked even if no write waits any
+    /// more, since only its confirmation ends its stall. Other members are asked again by the writes that still wait.
+    fn asks_again(&self, path: Path) -> bool {
+        let is_reachable = self.engine.latest().coverage.confirming.contains(&path.target);
+        if is_reachable && path.gateway.is_none() {
+            return true;
+        }
+        let mut peers = self.lock();
+        let progress = peers.entry(path.target).or_default();
+        progress.is_asked = false;
+        progress.pace.note_rest();
+        false
     }
 
     /// Returns up to where the member has this node's writes on disk.
@@ -240,6 +286,8 @@ impl Acks {
         progress.is_asked = progress.confirmed < progress.wanted;
         if progress.is_asked {
             progress.pace.note_request(Instant::now());
+        } else {
+            progress.pace.note_rest();
         }
         progress.is_asked.then_some(progress.wanted)
     }

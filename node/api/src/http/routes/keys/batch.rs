@@ -42,7 +42,12 @@ pub(crate) async fn execute(mut call: Call) -> HandlerResult {
     let intents = writes.intents();
     let rate_limit = call.count_items(others.len() - intents.len(), intents.len())?;
     let written = if is_dry_run { &[] } else { intents };
-    let acks = if written.is_empty() { AckParameters::default() } else { acks };
+    let acks = if written.is_empty() {
+        call.session.write_nothing();
+        AckParameters::default()
+    } else {
+        acks
+    };
     let acks = Acks::check(&call, acks, written.iter().map(key_of)).await?;
     let outcomes = match (&writes, is_dry_run) {
         (Writes::Each(_), false) => commit(&call, intents).await?,

@@ -9,8 +9,9 @@
 //!    permissions and the schemas.
 //! 4. The write is queued for the writer's thread (`writer/worker.rs`), which commits all queued ones as one batch. For
 //!    each, `node/core/src/decide.rs` decides what it does to the key, and `writer/apply/staging.rs` adds the rows.
-//! 5. Once the batch is on disk, the client gets its response; with `?acks=`, once other nodes have the write too.
-//! 6. `replication/log_stream.rs` sends the new version to the other nodes.
+//! 5. Once the batch is on disk, `replication/log_stream.rs` sends the new version to the other nodes.
+//! 6. The client gets its response once one of them has confirmed the write (`replication/acks/second_copy.rs`), or as many
+//!    as `?acks=` asks for.
 
 use http::StatusCode;
 use http::header::CONTENT_RANGE;

@@ -31,7 +31,9 @@ fn describe(operation: Description) -> Description {
                  permissions. Checks all keys before it changes one: 412 means that a new key has \
                  another value, 409 that only a part was done. The request can be repeated after \
                  any error.";
-    acks::describe_parameters(operation, "the most that the metadata of the keys asks for")
+    let default =
+        format!("the most that the metadata of the keys asks for, else {}", acks::SECOND_COPY);
+    acks::describe_parameters(operation, &default)
         .details(about)
         .query("after", text(), "Continue at this cursor, the `next` of the previous response.")
         .takes_json::<TransferRequest>()

@@ -3,6 +3,9 @@
 //! Each confirmation costs a request and a flush. So while writes keep coming, each first asks only as many members as it needs,
 //! and the fastest ones. If they take much longer than usual, it asks all. A member that has not confirmed lately is asked in
 //! addition, so a rare write asks all at once, and a member that has become faster is noticed.
+//!
+//! A member *stalls* once it has been asked for [`LONGEST_WAIT`] without a confirmation. The stall ends when the member
+//! confirms within that time again, has caught up, or is no longer asked because it is unreachable.
 
 use std::time::Duration;
 
@@ -11,6 +14,8 @@ use tokio::time::Instant;
 
 use super::RETRY;
 
+/// How long a write waits for a member that it can do without.
+pub(super) const LONGEST_WAIT: Duration = Duration::from_secs(1);
 /// For how long a confirmation tells how fast a member is.
 const KNOWN_FOR: Duration = Duration::from_secs(1);
 /// A write may wait for the request that is on its way, and then for its own. The third is a margin.
@@ -24,17 +29,28 @@ pub(super) struct Pace {
     /// With the time of the last confirmation.
     usual: Option<(Duration, Instant)>,
     waiting_since: Option<Instant>,
+    /// When the member stalls, or has stalled. Nothing while it is not asked.
+    pub(super) stalls_at: Option<Instant>,
 }
 
 impl Pace {
     pub(super) fn note_request(&mut self, now: Instant) {
         self.waiting_since.get_or_insert(now);
+        self.stalls_at.get_or_insert(now + LONGEST_WAIT);
     }
 
     pub(super) fn note_reply(&mut self, has_confirmed: bool, now: Instant) {
         let took = self.waiting_since.take().filter(|_| has_confirmed).map(|since| now - since);
         let smoothed = |took| self.expected(now).map_or(took, |usual| (usual * 3 + took) / 4);
         self.usual = took.map(|took| (smoothed(took), now));
+        if took.is_some_and(|took| took < LONGEST_WAIT) {
+            self.stalls_at = None;
+        }
+    }
+
+    /// The member is not asked any more.
+    pub(super) const fn note_rest(&mut self) {
+        self.stalls_at = None;
     }
 
     fn expected(self, now: Instant) -> Option<Duration> {
