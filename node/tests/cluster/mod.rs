@@ -34,6 +34,7 @@ mod reachability;
 mod receipts;
 mod replication;
 mod restarts;
+mod second_copy;
 mod secrecy;
 mod seeds;
 mod sessions;

@@ -198,7 +198,7 @@ function Permissions({ path, rights, metadata, accounts, onChange }: Permissions
         </Field>
         <Field
           label="Wait for nodes"
-          help="That have a write, before it is acknowledged: a number, majority or all; empty: one"
+          help="That have a write, before it is acknowledged: a number, majority or all; empty: two if possible"
         >
           <input
             value={draft.acks}
