@@ -24,7 +24,7 @@ pub struct RollCallRequest {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RollCall {
-    /// With this id, the result can be read again for a minute.
+    /// With this id, the result can be read again for a minute, or until its user has started 64 later calls on that node.
     pub id: String,
     /// The subscribers of keys at, above and below this prefix are asked.
     pub prefix: String,

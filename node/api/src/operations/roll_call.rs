@@ -20,6 +20,8 @@ const MAX_PREFIXES: usize = 100;
 /// The maximum length of a host name. Longer names of instances and users are truncated.
 const MAX_NAME_BYTES: usize = 253;
 const MAX_PATH_BYTES: usize = 1_024;
+/// The JSON of `min_uptime`, which every node stores.
+const MAX_REQUEST_BYTES: usize = 16 << 10;
 
 pub(crate) async fn start(
     context: &Context,
@@ -27,18 +29,21 @@ pub(crate) async fn start(
     RollCallRequest { min_uptime }: RollCallRequest,
 ) -> Result<RollCall, Error> {
     let key = checked_prefix(context, prefix.clone())?;
-    if min_uptime.len() > MAX_USERS || min_uptime.keys().any(|user| user.len() > MAX_PATH_BYTES) {
-        return Err(Error::Content(format!("min_uptime has at most {MAX_USERS} names of users")));
+    let bytes = serde_json::to_vec(&min_uptime).map_or(0, |json| json.len());
+    if min_uptime.len() > MAX_USERS || bytes > MAX_REQUEST_BYTES {
+        return Err(Error::Content(format!(
+            "min_uptime has at most {MAX_USERS} names of users, and {MAX_REQUEST_BYTES} bytes"
+        )));
     }
     // The OpenAPI document has only signed integers.
     if min_uptime.values().any(|&millis| i64::try_from(millis).is_err()) {
         return Err(Error::Content(format!("min_uptime is at most {} milliseconds", i64::MAX)));
     }
-    let database = context.database();
-    let admitted = database.roll_calls().admit(&user_of(&context.caller), database.uptime());
+    let (database, user) = (context.database(), user_of(&context.caller));
+    let admitted = database.roll_calls().admit(&user, database.uptime());
     admitted
         .map_err(|exceeded| TooManyRequests::new("roll calls", RollCalls::limit(), exceeded))?;
-    let id = context.node.start_roll_call(vec![key.to_string()], min_uptime).await;
+    let id = context.node.start_roll_call(&user, vec![key.to_string()], min_uptime);
     read(context, prefix, id).await
 }
 
@@ -153,11 +158,13 @@ fn by_user(start: &str, instances: Vec<Instance>) -> Vec<(String, Instance)> {
 /// Shortens instead of refusing, since an instance whose answers are refused would look dead.
 fn limit(instance: &mut Instance, caller: &Caller) {
     for name in instance.user.iter_mut().chain([&mut instance.name]) {
+        // In JSON, each of these would take six times the room that a tally counts for it.
+        *name = name.replace(|it: char| it.is_ascii_control(), "?");
         name.truncate(name.floor_char_boundary(MAX_NAME_BYTES));
     }
     instance.prefixes.retain(|prefix| may_follow(caller, prefix));
     instance.prefixes.truncate(MAX_PREFIXES);
-    instance.path.take_if(|path| path.len() > MAX_PATH_BYTES);
+    instance.path.take_if(|path| path.len() > MAX_PATH_BYTES || path.contains(char::is_control));
 }
 
 fn checked_prefix(context: &Context, prefix: Prefix) -> Result<Key, Error> {

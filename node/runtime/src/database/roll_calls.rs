@@ -4,6 +4,7 @@
 //! that the call names, and counts the answers that any client sends here.
 
 mod listener;
+mod slots;
 mod tally;
 
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
@@ -12,19 +13,21 @@ use std::time::Duration;
 
 use kvs_client::{Instance, InstanceState};
 use kvs_core::rate_limit::{RateLimit, RateLimitExceeded};
-use kvs_core::rules;
+use kvs_core::{NodeId, RecordId, rules};
 use kvs_storage::clock::NodeClock;
 use kvs_storage::records::Present;
 use kvs_storage::records::roll_calls::Call;
 use kvs_storage::writer::{CommitObserver, Outcome};
 use kvs_system::time::Clock as _;
+use serde::Serialize;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 pub use self::listener::{Client, Listener};
 use self::listener::{Inbox, Marker};
+use self::slots::Occupant;
 pub use self::tally::Tally;
-use self::tally::{LISTED, concerns};
+use self::tally::{LISTED, concerns, row_bytes};
 
 pub(crate) const LIFETIME: Duration = Duration::from_mins(1);
 /// For how long a node asks its clients, also new ones.
@@ -34,6 +37,8 @@ const CALLS_PER_USER: u32 = 32;
 const RETURN_TIME: Duration = Duration::from_secs(2);
 /// This outlasts the longest pause that Kubernetes makes before it restarts a container.
 const FAILED_START_LIFETIME: Duration = Duration::from_mins(10);
+/// The failed starts of one user in memory. Each can have a hundred prefixes.
+const MAX_FAILED_START_BYTES: usize = 1 << 20;
 /// The pause before a tally is saved. It doubles up to the second one, so that quick answers give a quick result.
 const SAVE_PAUSES: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(1)];
 
@@ -48,6 +53,8 @@ pub struct RollCalls {
 #[derive(Debug, Default)]
 struct State {
     calls: HashMap<String, Counting>,
+    /// The records that this node has written for calls that are over, and has yet to empty.
+    ended: Vec<RecordId>,
     listeners: HashMap<u64, Arc<Inbox>>,
     last_listener: u64,
     /// The listeners whose requests have ended, with the time until which they may return.
@@ -64,6 +71,12 @@ struct State {
 struct Counting {
     call: Arc<Call>,
     arrived: Instant,
+    /// Set if this node has started the call.
+    occupant: Option<Occupant>,
+    /// Whether a node has saved its tally under the call's id. It runs release 0.5, and looks for all others there.
+    is_saved_by_id: bool,
+    /// The records that this node has written for the call.
+    records: HashSet<RecordId>,
     /// `None` until this node has the writes of the call.
     marker: Option<Marker>,
     tally: Tally,
@@ -72,6 +85,16 @@ struct Counting {
     is_saved: bool,
     next_save: Instant,
     save_pause: Duration,
+}
+
+/// The new content of a record.
+#[derive(Debug, Serialize)]
+#[serde(untagged)]
+pub(crate) enum Content {
+    /// This is `null`, which no release takes for a call or a tally.
+    Empty,
+    Call(Call),
+    Tally(Tally),
 }
 
 /// What one request has answered.
@@ -141,7 +164,12 @@ impl RollCalls {
         let failures = state.failed_starts.entry(user).or_default();
         failures.retain(|(_, it)| (&it.name, &it.prefixes) != (&instance.name, &instance.prefixes));
         failures.push_back((Instant::now(), instance));
-        failures.drain(..failures.len().saturating_sub(LISTED));
+        let bytes = |all: &VecDeque<(Instant, Instance)>| -> usize {
+            all.iter().map(|(_, it)| row_bytes(it)).sum()
+        };
+        while failures.len() > LISTED || bytes(failures) > MAX_FAILED_START_BYTES {
+            failures.pop_front();
+        }
     }
 
     /// A call, with the tally of this node if it has begun to ask.
@@ -151,8 +179,9 @@ impl RollCalls {
         Some((call.clone(), marker.as_ref().map(|_| tally.clone())))
     }
 
-    pub(crate) fn add(&self, call: Call) {
-        self.lock().calls.entry(call.id.clone()).or_insert_with(|| Counting::new(call));
+    /// Starts a call of a user on the node `me`, and gives it a slot.
+    pub(crate) fn start(&self, me: NodeId, user: &str, call: Call) {
+        self.lock().start(me, user, call);
         self.arrivals.send_replace(());
     }
 
@@ -165,8 +194,8 @@ impl RollCalls {
         let (mut state, now) = (self.lock(), Instant::now());
         state.forget_old_failures();
         state.forget_leavers(now);
+        state.end_calls(|counting| counting.arrived + LIFETIME <= now);
         let State { calls, listeners, failed_starts, .. } = &mut *state;
-        calls.retain(|_, counting| now < counting.arrived + LIFETIME);
         for counting in calls.values_mut().filter(|counting| counting.marker.is_none()) {
             let call = counting.call.clone();
             let Some(position) = present.and_then(|it| call.marker_position(it)) else { continue };
@@ -184,18 +213,9 @@ impl RollCalls {
         }
     }
 
-    /// The tallies that are due to be saved. `None` if there are no calls.
-    pub(crate) fn take_unsaved(&self) -> Option<Vec<(Arc<Call>, Tally)>> {
-        let (mut state, now) = (self.lock(), Instant::now());
-        let is_due =
-            |it: &&mut Counting| it.marker.is_some() && !it.is_saved && it.next_save <= now;
-        let due = state.calls.values_mut().filter(is_due).map(|counting| {
-            (counting.is_saved, counting.next_save) = (true, now + counting.save_pause);
-            counting.save_pause = SAVE_PAUSES[1].min(counting.save_pause * 2);
-            (counting.call.clone(), counting.tally.clone())
-        });
-        let due = due.collect();
-        (!state.calls.is_empty()).then_some(due)
+    /// The records that the node `me` is due to write. `None` if there are no calls, and nothing is left of earlier ones.
+    pub(crate) fn take_unsaved(&self, me: NodeId) -> Option<HashMap<RecordId, Content>> {
+        self.lock().take_unsaved(me)
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -205,13 +225,61 @@ impl RollCalls {
 
 impl CommitObserver for RollCalls {
     fn committed(&self, outcome: &Outcome) {
-        let calls = outcome.system.iter().filter(|(key, _)| Call::is_record(key));
-        let open = calls.filter(|(_, version)| version.absence(self.clock.now()).is_none());
-        open.filter_map(|(_, version)| rules::parse(version)).for_each(|call| self.add(call));
+        for (key, version) in &outcome.system {
+            if let Some(place) = Call::place_of_tally(key) {
+                self.lock().note_tally(place);
+            } else if Call::is_record(key)
+                && version.absence(self.clock.now()).is_none()
+                && let Some(call) = rules::parse(version)
+            {
+                self.lock().receive(call);
+                self.arrivals.send_replace(());
+            }
+        }
     }
 }
 
 impl State {
+    fn start(&mut self, me: NodeId, user: &str, call: Call) {
+        let own = self.calls.values().filter_map(|it| Some((it.occupant.as_ref()?, it.arrived)));
+        let slot = slots::choose(&own.collect::<Vec<_>>(), user, Instant::now());
+        let call = Call { slot: Some(format!("{me}-{slot}")), ..call };
+        self.add(call, Some(Occupant { user: user.to_owned(), slot }));
+    }
+
+    /// Takes up a call from its record, unless that is a record of this node.
+    fn receive(&mut self, call: Call) {
+        let has_slot = |it: &Counting| it.occupant.is_some() && it.call.slot == call.slot;
+        if !self.calls.contains_key(&call.id) && !self.calls.values().any(has_slot) {
+            self.add(call, None);
+        }
+    }
+
+    fn add(&mut self, call: Call, occupant: Option<Occupant>) {
+        self.end_calls(|counting| counting.call.place() == call.place());
+        self.calls.insert(call.id.clone(), Counting { occupant, ..Counting::new(call) });
+    }
+
+    fn end_calls(&mut self, is_over: impl Fn(&Counting) -> bool) {
+        let over = self.calls.extract_if(|_, counting| is_over(counting));
+        self.ended.extend(over.flat_map(|(_, counting)| counting.records));
+    }
+
+    fn note_tally(&mut self, place: &str) {
+        if let Some(counting) = self.calls.get_mut(place).filter(|it| !it.is_saved_by_id) {
+            (counting.is_saved_by_id, counting.is_saved) = (true, false);
+        }
+    }
+
+    fn take_unsaved(&mut self, me: NodeId) -> Option<HashMap<RecordId, Content>> {
+        let mut due: HashMap<_, _> = self.ended.drain(..).map(|it| (it, Content::Empty)).collect();
+        for counting in self.calls.values_mut() {
+            due.extend(counting.unsaved_call());
+            due.extend(counting.unsaved_tally(me));
+        }
+        (!due.is_empty() || !self.calls.is_empty()).then_some(due)
+    }
+
     fn add_listener(&mut self, inbox: Arc<Inbox>) -> u64 {
         // An unknown client counts only at the start of a call, since each of its polls would look like another one.
         if inbox.client.answers {
@@ -269,15 +337,41 @@ impl State {
 impl Counting {
     fn new(call: Call) -> Self {
         Self {
-            call: Arc::new(call),
+            tally: Tally::of(&call),
             arrived: Instant::now(),
+            occupant: None,
+            is_saved_by_id: call.slot.is_none(),
+            records: HashSet::new(),
+            call: Arc::new(call),
             marker: None,
-            tally: Tally::default(),
             edges: HashSet::new(),
             is_saved: false,
             next_save: Instant::now(),
             save_pause: SAVE_PAUSES[0],
         }
+    }
+
+    /// The record of a call that this node has started comes before all others.
+    fn unsaved_call(&mut self) -> Option<(RecordId, Content)> {
+        if self.occupant.is_none() || !self.records.is_empty() {
+            return None;
+        }
+        let record = self.call.record().ok()?;
+        self.records.insert(record.clone());
+        Some((record, Content::Call(Call::clone(&self.call))))
+    }
+
+    fn unsaved_tally(&mut self, me: NodeId) -> Option<(RecordId, Content)> {
+        let now = Instant::now();
+        if self.marker.is_none() || self.is_saved || now < self.next_save {
+            return None;
+        }
+        (self.is_saved, self.next_save) = (true, now + self.save_pause);
+        self.save_pause = SAVE_PAUSES[1].min(self.save_pause * 2);
+        let place = if self.is_saved_by_id { self.call.id.as_str() } else { self.call.place() };
+        let record = Call::tally_record(place, me).ok()?;
+        self.records.insert(record.clone());
+        Some((record, Content::Tally(self.tally.clone())))
     }
 
     fn ask(&mut self, inbox: &Inbox) {
@@ -320,6 +414,53 @@ mod tests {
     fn edge() -> Arc<Inbox> {
         let (user, prefixes) = ("edge:*".to_owned(), vec!["shop".to_owned()]);
         Arc::new(Inbox::new(Client { user, prefixes, answers: true, ..Client::default() }))
+    }
+
+    const ME: NodeId = NodeId::from_bytes([1; 16]);
+
+    /// Starts a call that asks at once, and returns what is due to be written a little later.
+    async fn start(state: &mut State, user: &str, id: &str) -> HashMap<RecordId, Content> {
+        state.start(ME, user, Call { id: id.to_owned(), ..Call::default() });
+        let counting = state.calls.get_mut(id).unwrap();
+        let (call, position) = (counting.call.clone(), MarkerPosition { sequence: 0 });
+        counting.marker = Some(Marker { call, position, until: Instant::now() + ASKING_TIME });
+        tokio::time::advance(ASKING_TIME / CALLS_PER_USER).await;
+        state.take_unsaved(ME).unwrap()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn endless_calls_take_turns_in_a_few_records_which_end_up_empty() {
+        let (mut state, mut stored) = (State::default(), HashMap::new());
+        stored.extend(start(&mut state, "deployer", "first").await);
+        for number in 0..10 * slots::SLOTS_PER_USER {
+            stored.extend(start(&mut state, "reader", &number.to_string()).await);
+        }
+        assert_eq!(stored.len(), 2 * (1 + slots::SLOTS_PER_USER));
+        assert!(state.calls.contains_key("first"), "another user's call was replaced");
+        assert!(stored.values().all(|content| !matches!(content, Content::Empty)));
+        state.end_calls(|_| true);
+        stored.extend(state.take_unsaved(ME).unwrap());
+        assert!(stored.values().all(|content| serde_json::to_vec(content).unwrap() == b"null"));
+        assert!(state.take_unsaved(ME).is_none());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_call_that_still_asks_keeps_its_slot() {
+        let mut state = State::default();
+        for number in 0..=slots::SLOTS_PER_USER {
+            state.start(ME, "hub", Call { id: number.to_string(), ..Call::default() });
+        }
+        assert_eq!(state.calls.len(), slots::SLOTS_PER_USER + 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_of_the_last_release_finds_the_tally_where_it_has_saved_its_own() {
+        let (mut state, by_id) = (State::default(), Call::tally_record("c-1", ME).unwrap());
+        assert!(!start(&mut state, "ann", "c-1").await.contains_key(&by_id));
+        let of_peer = Call::tally_record("c-1", NodeId::from_bytes([2; 16])).unwrap();
+        state.note_tally(Call::place_of_tally(&of_peer.key).unwrap());
+        tokio::time::advance(SAVE_PAUSES[1]).await;
+        assert!(state.take_unsaved(ME).unwrap().keys().eq([&by_id]));
     }
 
     #[tokio::test(start_paused = true)]

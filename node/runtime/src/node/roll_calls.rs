@@ -22,9 +22,10 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Node {
     /// Starts a call that follows the current deployments of these prefixes, and all that this node has accepted so far.
-    /// Returns its id.
-    pub async fn start_roll_call(
+    /// Returns its id. It may end the oldest call of the same user.
+    pub fn start_roll_call(
         &self,
+        user: &str,
         prefixes: Vec<String>,
         min_uptime: BTreeMap<String, u64>,
     ) -> String {
@@ -41,9 +42,8 @@ impl Node {
         let only = deployments.values().next().filter(|_| deployments.len() == 1);
         let (id, deployment) =
             (format!("c-{:016x}", rand::random::<u64>()), only.map(|it| it.id.clone()));
-        let call = Call { id: id.clone(), prefixes, deployment, min_uptime, writes };
-        self.share(call.record().ok().and_then(|record| write(record, &call))).await;
-        self.database.roll_calls().add(call);
+        let call = Call { id: id.clone(), slot: None, prefixes, deployment, min_uptime, writes };
+        self.database.roll_calls().start(self.database.identity().node, user, call);
         id
     }
 
@@ -53,36 +53,42 @@ impl Node {
         id: &str,
     ) -> Result<Option<(Arc<Call>, BTreeMap<NodeId, Tally>)>, ReadError> {
         let Some((call, own)) = self.database.roll_calls().find(id) else { return Ok(None) };
-        let (everyone, id) = (Caller::local_admin(), id.to_owned());
-        let mut tallies = self.database.view(&everyone, move |view| view.tallies(&id)).await?;
+        let (everyone, wanted) = (Caller::local_admin(), call.clone());
+        let reading = self.database.view(&everyone, move |view| {
+            let mut tallies: BTreeMap<NodeId, Tally> = view.tallies(wanted.place())?;
+            tallies.retain(|_, tally| tally.call == wanted.id);
+            tallies.extend(view.tallies::<Tally>(&wanted.id)?);
+            Ok(tallies)
+        });
+        let mut tallies = reading.await?;
         tallies.extend(own.map(|own| (self.database.identity().node, own)));
         Ok(Some((call, tallies)))
     }
 
     /// After a failure, the call shows that nodes have not responded. A lone node has nobody to tell, and other nodes would
     /// refuse the writes of a duplicate.
-    async fn share(&self, writes: impl IntoIterator<Item = Write>) {
-        let writes = Vec::from_iter(writes);
+    async fn share(&self, writes: Vec<Write>) {
         if !writes.is_empty() && self.complete_up_to().is_some() && self.check_writable().is_ok() {
             let _shown_as_lacking = self.database.write(writes).await;
         }
     }
 }
 
-/// Asks the clients of a node once it has the writes of a call, and saves what it has counted.
+/// Asks the clients of a node once it has the writes of a call, and saves what it has counted. No other task writes
+/// these records, so the writes to a slot keep their order.
 pub(super) async fn maintain(node: Arc<Node>) {
     let (database, me) = (node.database(), node.database().identity().node);
     let (calls, mut arrivals) = (database.roll_calls(), database.roll_calls().arrivals());
     loop {
         arrivals.mark_unchanged();
         calls.begin_asking((!node.is_empty()).then(|| node.present()).as_ref(), database.uptime());
-        let unsaved = calls.take_unsaved();
-        let tallies = unsaved.iter().flatten();
-        let writes = tallies.filter_map(|(call, tally)| write(call.tally_record(me).ok()?, tally));
-        node.share(writes.collect::<Vec<_>>()).await;
+        let unsaved = calls.take_unsaved(me);
+        let is_active = unsaved.is_some();
+        let writes = unsaved.into_iter().flatten().filter_map(|(record, it)| write(record, &it));
+        node.share(writes.collect()).await;
         tokio::select! {
             _ = arrivals.changed() => {}
-            () = tokio::time::sleep(CHECK_INTERVAL), if unsaved.is_some() => {}
+            () = tokio::time::sleep(CHECK_INTERVAL), if is_active => {}
         }
     }
 }

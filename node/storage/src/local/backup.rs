@@ -79,11 +79,26 @@ pub fn set_must_revoke_tokens(store: &dyn Store, is_due: bool) -> Result<(), Sto
     store.write(&batch, Flush::Synced)
 }
 
+/// The folders with the calls and the tallies of roll calls. Any reader can have these written, and they mean nothing a
+/// minute later.
+pub(crate) const ROLL_CALL_FOLDERS: [&str; 2] =
+    ["_system/deployments/calls", "_system/deployments/tallies"];
+
 /// Deletes what does not belong into a backup.
 pub fn strip(store: &dyn Store) -> Result<(), StoreError> {
-    let mut batch = Batch::default();
+    let (identity, mut batch) = (inspect(store)?.identity, Batch::default());
+    for folder in ROLL_CALL_FOLDERS {
+        delete_records(store, folder, &identity, &mut batch)?;
+    }
+    if !batch.is_empty() {
+        for folder in ROLL_CALL_FOLDERS {
+            store.note_erased(Column::Data, rows::system_range(folder)?);
+        }
+    }
     delete_others(store, &IN_BACKUP, &mut batch)?;
-    store.write(&batch, Flush::Synced)
+    store.write(&batch, Flush::Synced)?;
+    // Otherwise the values of the roll calls would still be in the files.
+    store.compact_erased(&|| false)
 }
 
 /// Turns a copy into the store of a new node, the first member of `cluster`. Deletes the members and the replication

@@ -2,10 +2,12 @@
 //!
 //! | below `_system/deployments` | value | written |
 //! | --- | --- | --- |
-//! | `calls/{id}` | [`Call`] | by the node that starts it |
-//! | `tallies/{id}/{node}` | what that node has counted | by that node, a few times |
+//! | `calls/{slot}` | [`Call`] | by the node that starts it |
+//! | `tallies/{slot}/{node}` | what that node has counted | by that node, a few times |
+//! | `tallies/{id}/{node}` | the same | instead, once a node of release 0.5 takes part in the call |
 //!
-//! Both expire after a minute.
+//! All expire after a minute, and their writers then empty them. Later calls use the same slots. No backup has these records,
+//! and the audit log ignores them.
 //!
 //! The law, tested in `node/tests/simulation/batches.rs`: no reader gets a marker before the writes that its call names.
 
@@ -20,10 +22,11 @@ use serde::{Deserialize, Serialize};
 
 use super::deployments::record;
 use super::{ChangesCursor, Present, View, versions_in};
+use crate::local::backup::ROLL_CALL_FOLDERS;
 use crate::store::StoreError;
 
-const CALLS_FOLDER: &str = "_system/deployments/calls";
-const TALLIES_FOLDER: &str = "_system/deployments/tallies";
+const CALLS_FOLDER: &str = ROLL_CALL_FOLDERS[0];
+const TALLIES_FOLDER: &str = ROLL_CALL_FOLDERS[1];
 
 /// For each of some nodes, the timestamp up to which its writes are meant.
 pub type Writes = BTreeMap<NodeId, Timestamp>;
@@ -31,6 +34,9 @@ pub type Writes = BTreeMap<NodeId, Timestamp>;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Call {
     pub id: String,
+    /// The name of its records. The calls of release 0.5 have none, and use their id.
+    #[serde(default)]
+    pub slot: Option<String>,
     /// Only the call of an edge for its hub has more than one.
     pub prefixes: Vec<String>,
     /// See [`kvs_client::RollCall::deployment`].
@@ -51,12 +57,23 @@ impl Call {
         kvs_edge::is_within(key.as_str(), CALLS_FOLDER)
     }
 
-    pub fn record(&self) -> Result<RecordId, StoreError> {
-        record(&format!("{CALLS_FOLDER}/{}", self.id))
+    /// The slot or id under which this key has a tally.
+    pub fn place_of_tally(key: &Key) -> Option<&str> {
+        key.as_str().strip_prefix(TALLIES_FOLDER)?.strip_prefix('/')?.split('/').next()
     }
 
-    pub fn tally_record(&self, node: NodeId) -> Result<RecordId, StoreError> {
-        record(&format!("{TALLIES_FOLDER}/{}/{node}", self.id))
+    /// Its slot, or else its id.
+    pub fn place(&self) -> &str {
+        self.slot.as_deref().unwrap_or(&self.id)
+    }
+
+    pub fn record(&self) -> Result<RecordId, StoreError> {
+        record(&format!("{CALLS_FOLDER}/{}", self.place()))
+    }
+
+    /// `place` is the slot or the id of a call.
+    pub fn tally_record(place: &str, node: NodeId) -> Result<RecordId, StoreError> {
+        record(&format!("{TALLIES_FOLDER}/{place}/{node}"))
     }
 
     /// `None` until the node has the writes of the call.
@@ -90,12 +107,12 @@ pub fn has_writes(
 }
 
 impl View<'_> {
-    /// The tallies of a call that have arrived here, by their nodes. This checks no permissions.
+    /// The tallies that have arrived here under a slot or an id, by their nodes. This checks no permissions.
     pub fn tallies<T: DeserializeOwned>(
         &self,
-        id: &str,
+        place: &str,
     ) -> Result<BTreeMap<NodeId, T>, StoreError> {
-        let folder = Prefix::Under(record(&format!("{TALLIES_FOLDER}/{id}"))?.key);
+        let folder = Prefix::Under(record(&format!("{TALLIES_FOLDER}/{place}"))?.key);
         let versions = versions_in(self.read, folder.range(Kind::Value))?.into_iter();
         Ok(versions.filter_map(|(_, it)| Some((it.origin.node, rules::parse(&it)?))).collect())
     }

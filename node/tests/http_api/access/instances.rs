@@ -174,10 +174,15 @@ async fn paths_and_prefixes_are_shown_only_to_those_who_may_read_their_keys() {
 }
 
 #[tokio::test]
-async fn a_minimum_uptime_must_fit_a_signed_integer() {
+async fn minimum_uptimes_must_be_small_and_fit_a_signed_integer() {
     let served = Served::start(true).await;
     served.start_call(json!({ "min_uptime": { "web": i64::MAX } })).await;
     let beyond = json!({ "min_uptime": { "web": 1u64 << 63 } }).to_string();
+    served.node.as_root("POST /kv/shop/main/_roll-calls", beyond).await.expect(422);
+    // The JSON has six bytes around the name.
+    let with_bytes = |bytes: usize| json!({ "min_uptime": { "n".repeat(bytes - 6): 1 } });
+    served.start_call(with_bytes(16 << 10)).await;
+    let beyond = with_bytes((16 << 10) + 1).to_string();
     served.node.as_root("POST /kv/shop/main/_roll-calls", beyond).await.expect(422);
     served.stop().await;
 }

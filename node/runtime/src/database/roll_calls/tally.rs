@@ -22,6 +22,9 @@ const ROW_BYTES: usize = 100;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tally {
+    /// The id of its call, since a slot may still have the tally of an earlier one.
+    #[serde(default)]
+    pub(crate) call: String,
     /// The milliseconds for which the node had been running when it began to ask.
     pub uptime: u64,
     users: BTreeMap<String, UserInstances>,
@@ -32,6 +35,10 @@ pub struct Tally {
 }
 
 impl Tally {
+    pub(super) fn of(call: &Call) -> Self {
+        Self { call: call.id.clone(), ..Self::default() }
+    }
+
     /// The instances that all of these nodes have counted.
     pub fn sum(tallies: impl IntoIterator<Item = Self>) -> BTreeMap<String, UserInstances> {
         let mut sum = Self::default();
@@ -121,11 +128,12 @@ fn rank(instance: &Instance) -> (InstanceState, Option<u64>, &str) {
 }
 
 fn bytes(user: &UserInstances) -> usize {
-    let of_row = |row: &Instance| {
-        let texts = row.prefixes.iter().chain(&row.path).chain([&row.name]);
-        ROW_BYTES + texts.map(String::len).sum::<usize>()
-    };
-    user.instances.iter().map(of_row).sum()
+    user.instances.iter().map(row_bytes).sum()
+}
+
+pub(super) fn row_bytes(row: &Instance) -> usize {
+    let texts = row.prefixes.iter().chain(&row.path).chain([&row.name]);
+    ROW_BYTES + texts.map(String::len).sum::<usize>()
 }
 
 #[cfg(test)]

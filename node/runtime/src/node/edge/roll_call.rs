@@ -18,6 +18,8 @@ use crate::node::Node;
 /// Half of the time for which the caller at the hub waits.
 const PATIENCE: Duration = Duration::from_secs(4);
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+/// The user of the calls that the hub causes. No user of the edge has an empty name.
+const HUB: &str = "";
 
 /// Answers the calls that the last step of the mirror has received. The mirror goes on meanwhile.
 pub(super) fn answer_calls(node: &Arc<Node>, mirror: &mut Mirror<MirrorHost>) {
@@ -66,7 +68,7 @@ async fn answer(
 
 async fn hold(node: &Node, prefixes: Vec<String>) -> BTreeMap<String, UserInstances> {
     let (id, end) =
-        (node.start_roll_call(prefixes, BTreeMap::new()).await, Instant::now() + PATIENCE);
+        (node.start_roll_call(HUB, prefixes, BTreeMap::new()), Instant::now() + PATIENCE);
     loop {
         sleep(CHECK_INTERVAL).await;
         let Ok(Some((_, tallies))) = node.roll_call(&id).await else { return BTreeMap::new() };
