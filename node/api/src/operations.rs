@@ -12,10 +12,12 @@
 //! | `deployment` | writes, lists and reverts deployments, and reports their delivery |
 //! | `roll_call` | asks running subscribers whether they have accepted the present values |
 //! | `cluster` | administers this node and its cluster |
+//! | `audit` | reads the audit log of any member |
 //! | `hub` | answers the edges of this store |
 
 pub(crate) mod absence;
 pub(crate) mod acks;
+pub(crate) mod audit;
 mod client_address;
 pub(crate) mod cluster;
 pub(crate) mod cursor_cipher;

@@ -118,4 +118,5 @@ test("audit entries of the same kind are one row, newest first", () => {
     [0, 1],
   ]);
   expect(eventOf({ ...entry(3, "denial"), right: "write" })).toBe("Was denied `write`");
+  expect(eventOf({ ...entry(4, "write"), account: "user ann", change: "disabled" })).toBe("User ann: disabled");
 });

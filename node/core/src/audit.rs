@@ -3,6 +3,7 @@
 //!
 //! - [`Entry`]: what happened, in a canonical encoding. Each entry has the leaf hash of the
 //!   previous one, so that a replaced entry is found even between two signed heads.
+//! - [`AccountNote`]: which account an entry is about, and how it was changed.
 //! - [`tree`]: hashes of complete subtrees, which never change. They give the root and the proofs
 //!   for the tree at any size.
 //! - [`TreeHead`]: what the node signs and peers keep. Rewriting the log takes another one.
@@ -10,6 +11,7 @@
 //!
 //! The caller signs, checks signatures and stores.
 
+mod account_note;
 mod entry;
 mod head;
 pub mod tree;
@@ -18,6 +20,7 @@ mod verify;
 #[cfg(test)]
 mod tests;
 
+pub use self::account_note::{AccountNames, AccountNote};
 pub use self::entry::{Entry, EntryError, Event, KeyHash, KeyHasher, Outcome, Subject};
 pub use self::head::{Fork, SignedTreeHead, TreeHead, fork};
 pub use self::tree::{Frontier, Hash};

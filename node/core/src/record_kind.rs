@@ -115,9 +115,40 @@ impl RecordKind {
     }
 }
 
+/// Whether a record only tells how instances or edges are doing. Callers who may only read cause such writes as often as they
+/// like, so these are no changes that the audit log records.
+pub fn is_status(key: &Key) -> bool {
+    if !key.is_system() {
+        return false;
+    }
+    let mut segments = key.as_str().split('/').skip(1);
+    match [(); 3].map(|()| segments.next().unwrap_or_default()) {
+        ["edges", "own" | "authorities", _] => false,
+        ["deployments", "calls" | "tallies", _]
+        | ["edges", _, "report" | "displaced" | "receipt"] => true,
+        // The report of one machine of a shared edge has the hash of its name.
+        ["edges", _, name] => name.len() == 32 && name.bytes().all(|it| it.is_ascii_hexdigit()),
+        _ => false,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn roll_calls_and_reports_are_a_status_and_decisions_are_not() {
+        let is = |path: &str| is_status(&Key::system(&format!("_system/{path}")).unwrap());
+        let hash = "0a".repeat(16);
+        for path in ["deployments/tallies/1/2", "edges/1/report", &format!("edges/1/{hash}")] {
+            assert!(is(path), "{path}");
+        }
+        let authority = format!("edges/authorities/{hash}");
+        for path in ["deployments/current/a", "edges/1", "edges/1/secret", &authority] {
+            assert!(!is(path), "{path}");
+        }
+        assert!(!is_status(&Key::client("shop/deployments/calls/1").unwrap()));
+    }
 
     #[test]
     fn receipts_and_the_state_of_mirrors_are_never_merged() {

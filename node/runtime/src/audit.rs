@@ -4,6 +4,7 @@
 pub mod acknowledgement;
 mod active;
 mod limits;
+pub mod page;
 mod peers;
 mod retention;
 pub mod verify;
@@ -183,6 +184,13 @@ impl Audit {
         // Also after an error, which a full disk may have caused.
         let deleted = log.apply_retention(matches!(archived, Ok(true)));
         archived.and(deleted)
+    }
+
+    /// Signs new entries without waiting for the next maintenance. Blocks.
+    pub(crate) fn sign(&self) -> Result<(), AuditError> {
+        let Some(log) = &self.log else { return Ok(()) };
+        let _one_at_a_time = lock(&log.maintenance);
+        log.sign()
     }
 
     /// Signs the last entries. The writer must have stopped.

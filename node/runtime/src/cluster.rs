@@ -2,6 +2,7 @@
 //! [`start`] sets it up; `peer_api.rs` handles the requests of peers.
 
 mod address;
+pub mod audit_entries;
 pub mod audit_heads;
 mod cluster_file;
 mod discovery;

@@ -1,12 +1,14 @@
 //! `kvs audit`.
 
+mod list;
+
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use kvs_cli::output::{self, Table};
+use kvs_cli::output;
 use kvs_cli::remote::Remote;
 use kvs_cli::{CommandResult, Failure, block_on, format};
-use kvs_client::{AcknowledgedRewrite, AuditEntry, AuditHead, AuditOptions};
+use kvs_client::{AcknowledgedRewrite, AuditHead};
 use kvs_core::audit::{SignedTreeHead, TreeHead};
 use kvs_core::{NodeId, UnixMillis};
 use kvs_runtime::audit::verify::{self, Report, VerifyOptions, WitnessedHead};
@@ -15,10 +17,9 @@ use kvs_system::config::Environment;
 use serde::Serialize;
 use serde_json::json;
 
-/// Entries in one request.
-const PAGE: usize = 1000;
+use self::list::List;
 
-/// Read and verify a node's tamper-evident audit log.
+/// Read and verify the tamper-evident audit logs of the nodes.
 ///
 /// With `tamper_logging_enabled`, a node logs every change in the same write as the change itself, and signs the log
 /// every second. Other nodes keep its signatures, so it cannot rewrite its log unnoticed.
@@ -40,25 +41,6 @@ enum Action {
     Head(Head),
     Verify(Verify),
     Acknowledge(Acknowledge),
-}
-
-/// List the entries of the log, oldest first.
-#[derive(Debug, Args)]
-struct List {
-    /// List only entries about this key
-    #[arg(long)]
-    key: Option<String>,
-
-    /// First entry to list
-    #[arg(long, value_name = "SEQUENCE")]
-    from: Option<u64>,
-
-    /// Maximum number of entries [default: all]
-    #[arg(long, value_name = "COUNT")]
-    limit: Option<usize>,
-
-    #[command(flatten)]
-    remote: Remote,
 }
 
 /// Show the log's latest signed head, and the heads that this node keeps for other nodes.
@@ -125,44 +107,6 @@ impl Audit {
             Action::Acknowledge(acknowledge) => block_on(acknowledge.run(environment)),
         }
     }
-}
-
-impl List {
-    async fn run(self, environment: &Environment) -> CommandResult {
-        let client = self.remote.node_client(environment)?;
-        let (mut remaining, mut from) = (self.limit.unwrap_or(usize::MAX), self.from);
-        let mut table = Table::new(["ENTRY", "TIME", "EVENT", "WHAT", "WHO", "OUTCOME"]);
-        while remaining > 0 {
-            let limit = Some(remaining.min(PAGE));
-            let options = AuditOptions { from, limit, key: self.key.clone(), proofs: false };
-            let page = client.audit(&options).await?;
-            remaining -= page.entries.len().min(remaining);
-            if self.remote.json {
-                page.entries.iter().try_for_each(output::json)?;
-            } else {
-                page.entries.into_iter().for_each(|entry| table.row(cells(entry)));
-                table.print_page()?;
-            }
-            from = page.next;
-            if from.is_none() {
-                break;
-            }
-        }
-        Ok(())
-    }
-}
-
-fn cells(entry: AuditEntry) -> [String; 6] {
-    let uuid = entry.uuid.map(format::id);
-    let count = entry.count.map(|count| count.to_string());
-    [
-        entry.sequence.to_string(),
-        format::utc(entry.time),
-        entry.event,
-        uuid.or(entry.right).or(count).unwrap_or_default(),
-        entry.subject,
-        entry.outcome,
-    ]
 }
 
 impl Head {

@@ -22,9 +22,7 @@ fn a_log_is_listed_and_verified() {
     machine.put(&url, "home/sock", "2");
     machine.kvs(["delete", "home/lamp", "--server", &url]).assert().success();
     let by_key = ["audit", "list", "--key", "home/lamp", "--json", "--server", &url];
-    let listed = wait::block_until("the last entry is signed", || {
-        Some(machine.run(by_key)).filter(|listed| listed.lines().count() >= 2)
-    });
+    let listed = machine.run(by_key);
     let events: Vec<Value> =
         listed.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     let events: Vec<&str> = events.iter().map(|entry| entry["event"].as_str().unwrap()).collect();

@@ -61,10 +61,8 @@ async fn a_secret_leaves_the_files_of_all_nodes_also_of_one_that_was_away() {
     for (node, home) in [&first, &second, &third].into_iter().zip(&homes) {
         assert_erased(node, &secret).await;
         assert_eq!(node.text("db").await.as_deref(), Some("1"));
-        // The list ends at the last signed head.
-        let is_logged =
-            async || home.run(["audit", "list", "--key", "db"]).contains("admin:resources:update");
-        wait::until("the audit log has the erasure", is_logged).await;
+        let own_log = home.run(["audit", "list", "--key", "db", "--from", "0"]);
+        assert!(own_log.contains("admin:resources:update"), "{own_log}");
         let is_clean = async || (!files_have_secret(home)).then_some(());
         wait::until("no file has the secret", is_clean).await;
     }

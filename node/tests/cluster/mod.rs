@@ -5,6 +5,7 @@ mod absent_members;
 mod accounts;
 mod addresses;
 mod anomalies;
+mod audit;
 mod backups;
 mod balancer;
 mod batches;

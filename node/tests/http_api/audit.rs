@@ -102,6 +102,9 @@ async fn entries_are_paginated_and_filtered_by_key() {
         let refused = node.get(&format!("/api/audit?{query}")).await;
         refused.assert_problem(400, "query-malformed", name);
     }
+    let own = format!("/api/audit?node={}", page["head"]["node"].as_str().unwrap());
+    assert_eq!(node.get(&own).await.expect(200).json()["members"].as_object().unwrap().len(), 1);
+    node.get("/api/audit?node=other").await.assert_problem(404, "member-unknown", "other");
     node.get("/api/audit?key=_x").await.assert_problem(400, "key-malformed", "_");
 }
 
@@ -147,6 +150,6 @@ async fn a_list_begins_after_the_entries_that_were_deleted() {
     let line = "kvs_audit_deleted_entries 256";
     wait::until(line, async || node.get("/metrics").await.text().contains(line)).await;
     let page = node.get("/api/audit?limit=1&proofs").await.expect(200).json();
-    assert_eq!(page["entries"][0]["sequence"], 256);
+    assert_eq!([&page["entries"][0]["sequence"], &page["absent"]], [256, 256]);
     node.get("/api/audit/head?since=7").await.assert_problem(404, "archive-absent", "entry 6");
 }

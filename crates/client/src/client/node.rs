@@ -18,6 +18,8 @@ use crate::{
 /// The entries of the audit log to read.
 #[derive(Clone, Debug, Default)]
 pub struct AuditOptions {
+    /// The id or name of the member whose log is read. Default: the node that answers.
+    pub node: Option<String>,
     /// The first entry. Default: the oldest.
     pub from: Option<u64>,
     /// The maximum number of entries.
@@ -223,10 +225,11 @@ impl Client {
         self.get_json(self.route("api/backup/status")).await
     }
 
-    /// Reads entries of the tamper-evident audit log.
+    /// Reads entries of one member's tamper-evident audit log. The page lists the other members.
     pub async fn audit(&self, options: &AuditOptions) -> Result<AuditPage, ClientError> {
-        let AuditOptions { from, limit, key, proofs } = options;
+        let AuditOptions { node, from, limit, key, proofs } = options;
         let mut url = self.route("api/audit");
+        add_parameter(&mut url, "node", node.as_ref());
         add_parameter(&mut url, "from", *from);
         add_parameter(&mut url, "limit", *limit);
         add_parameter(&mut url, "key", key.as_ref());

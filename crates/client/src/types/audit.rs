@@ -1,5 +1,7 @@
 //! The tamper-evident audit log of a node.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -14,6 +16,17 @@ pub struct AuditPage {
     /// The `from` of the next page. Missing on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<u64>,
+    /// The number of entries that this page has passed over, because their archives were deleted or moved.
+    #[serde(default)]
+    pub absent: u64,
+    /// The names of all members by their ids, with the node that answers. Each of them has a log of its own.
+    #[serde(default)]
+    #[cfg_attr(feature = "openapi", schema(value_type = BTreeMap<String, String>))]
+    pub members: BTreeMap<Uuid, String>,
+    /// The same for the nodes that have left the cluster or were removed. Their logs cannot be listed.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[cfg_attr(feature = "openapi", schema(value_type = BTreeMap<String, String>))]
+    pub former_members: BTreeMap<Uuid, String>,
 }
 
 /// The response of `GET /api/audit/head`: the last signed state of the log.
@@ -114,6 +127,15 @@ pub struct AuditEntry {
     pub count: Option<u32>,
     /// The caller: `anonymous`, `socket`, `node`, or `user`, `address` or `peer` followed by a colon and a name.
     pub subject: String,
+    /// The name of the caller, if that is a user.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    /// The account that was changed, in words, such as `user ann in group ops`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub account: Option<String>,
+    /// How that account was changed, in words, such as `disabled`. The signature does not cover this text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub change: Option<String>,
     /// The keyed hash of the record. The query parameter `key` finds the entries of a key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,

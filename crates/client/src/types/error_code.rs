@@ -85,6 +85,7 @@ error_codes! {
     DeploymentOvertaken = "deployment-overtaken", 409, "Deployed in between";
     Incomplete = "incomplete", 409, "Done only in part";
     MemberKept = "member-kept", 409, "Not forgotten";
+    MemberUnreachable = "member-unreachable", 409, "Member does not answer";
     NotAMember = "not-a-member", 409, "Not a member";
     NotInvited = "not-invited", 409, "Not invited";
     NotUpgraded = "not-upgraded", 409, "Not upgraded";

@@ -132,6 +132,7 @@ fn operation_code(error: &Error) -> ErrorCode {
         Error::PastUnknown(_) => C::PastUnknown,
         Error::SchemaViolated(_) => C::SchemaViolated,
         Error::NoRule(_) => C::RuleAbsent,
+        Error::MemberUnreachable(_) => C::MemberUnreachable,
         Error::NoDeployment(_) => C::DeploymentAbsent,
         Error::Overtaken(_) => C::DeploymentOvertaken,
         Error::PrefixManaged(_) => C::PrefixManaged,

@@ -213,7 +213,7 @@ async fn view(cluster: &Cluster) -> Result<ReplicationStatus, Error> {
 }
 
 /// Finds a member by ID or, among joined ones, by name.
-fn find_member(view: &ReplicationStatus, name: &str) -> Result<Member, NotForgotten> {
+pub(super) fn find_member(view: &ReplicationStatus, name: &str) -> Result<Member, NotForgotten> {
     let id = Uuid::parse_str(name).ok().map(NodeId::new);
     if let Some(member) = id.and_then(|id| view.members.get(id)) {
         return Ok(member.clone());

@@ -125,6 +125,9 @@ pub enum Error {
     NothingToRejoin,
     #[error(transparent)]
     NotForgotten(#[from] NotForgotten),
+    /// It is no fault of this node, so clients and load balancers must not turn away from it.
+    #[error("that member does not answer: {0}")]
+    MemberUnreachable(String),
     #[error("the site stays in its cluster: {0}")]
     SiteStays(#[from] LeaveSiteError),
     #[error("the site keeps its store: {0}")]

@@ -26,7 +26,8 @@ export function AuditList({ log: { head, entries }, nodes }: { log: AuditLog; no
     <section class="card" aria-labelledby="audit">
       <h2 id="audit">Audit log</h2>
       <p class="soft">
-        What this node recorded last. To prove that nobody altered the log, run{" "}
+        What this node recorded last; <code>kvs audit list</code> has the logs of all nodes. To prove that nobody
+        altered the log, run{" "}
         <DocsReference page="operate/audit.md#verify-it">
           <code>kvs audit verify</code>
         </DocsReference>

@@ -19,10 +19,12 @@ export function groupsOf(entries: AuditEntry[]): Group[] {
   return groups;
 }
 
-const sameKind = ({ event, right, subject, outcome }: AuditEntry) => JSON.stringify([event, right, subject, outcome]);
+const sameKind = ({ event, right, subject, outcome, account, change }: AuditEntry) =>
+  JSON.stringify([event, right, subject, outcome, account, change]);
 
 /** Rights are code, between backticks. */
-export function eventOf({ event, right, count: failures, uuid }: AuditEntry): string {
+export function eventOf({ event, right, count: failures, uuid, account, change }: AuditEntry): string {
+  if (account && change) return `${account.charAt(0).toUpperCase()}${account.slice(1)}: ${change}`;
   switch (event) {
     case "write":
       return "Wrote a key or an account";

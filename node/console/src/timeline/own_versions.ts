@@ -1,7 +1,7 @@
 // The history of a single key, which has more facts than the list of a prefix.
 import { userNames } from "../accounts/user_names";
 import { ifThere, keyRoute } from "../api/client";
-import type { AuditHead, AuditPage, Revision } from "../api/types";
+import type { AuditEntry, AuditPage, Revision } from "../api/types";
 import { callerOf } from "../cluster/audit_entries";
 import { type Identity, may } from "../identity";
 
@@ -11,6 +11,10 @@ export interface OwnVersion extends Revision {
 }
 
 const PAGE = 1_000;
+/** The entries that a node looks at for one request, by default. */
+const SCANNED = 10_000;
+/** The history does not wait longer for the log of a member, in milliseconds. */
+const PATIENCE = 3_000;
 
 /** Returns the versions by their ids, newest first. */
 export async function ownVersions(identity: Identity, key: string, signal: AbortSignal) {
@@ -25,12 +29,20 @@ export async function ownVersions(identity: Identity, key: string, signal: Abort
 
 async function callersOf(identity: Identity, key: string, signal: AbortSignal): Promise<Map<string, string>> {
   const { api } = identity;
-  const [names, head] = await Promise.all([
+  const [names, { members }] = await Promise.all([
     userNames(identity, signal),
-    api.json<AuditHead>("api/audit/head", { signal }),
+    api.json<AuditPage>("api/audit", { query: { limit: 1 }, signal }),
   ]);
-  // The newest entries: older ones are rarely about versions that are still there.
-  const query = { key, from: Math.max(0, head.size - 100 * PAGE), limit: PAGE };
-  const page: AuditPage = await api.json("api/audit", { query, signal });
-  return new Map(page.entries.flatMap(({ uuid, subject }) => (uuid ? [[uuid, callerOf(subject, names)]] : [])));
+  // Only the member that accepted a write has it in its log. Without its answer, the version shows its stored author.
+  const logs = await Promise.allSettled(Object.keys(members ?? {}).map((node) => newest(identity, node, key, signal)));
+  const entries = logs.flatMap((log) => (log.status === "fulfilled" ? log.value : []));
+  return new Map(entries.flatMap(({ uuid, subject }) => (uuid ? [[uuid, callerOf(subject, names)]] : [])));
+}
+
+/** The newest entries about a key in one member's log: older ones are rarely about versions that are still there. */
+async function newest({ api }: Identity, node: string, key: string, signal: AbortSignal): Promise<AuditEntry[]> {
+  const limited = AbortSignal.any([signal, AbortSignal.timeout(PATIENCE)]);
+  const { head } = await api.json<AuditPage>("api/audit", { query: { node, limit: 1 }, signal: limited });
+  const query = { node, key, from: Math.max(0, head.size - SCANNED), limit: PAGE };
+  return (await api.json<AuditPage>("api/audit", { query, signal: limited })).entries;
 }

@@ -11,6 +11,7 @@
 //! | `Rejoin` | JSON of [`StartOver`](crate::engine::StartOver), or nothing to ask whether the node has this route |
 //! | `Members` | JSON of [`NodeInfo`](crate::failure_detector::NodeInfo) |
 //! | `Audit` | JSON: `node/storage/src/audit_log/heads.rs` |
+//! | `AuditEntries` | JSON: `node/runtime/src/cluster/audit_entries.rs` |
 //! | `Status` | JSON of `ClusterStatus` in the client crate |
 //! | `OperatorCommand`, `Relay` | JSON: `crates/client/src/types/operator.rs` |
 //! | `ClusterFile` | `node/runtime/src/cluster/cluster_file/file_of_seed.rs` |
@@ -86,6 +87,8 @@ pub enum PeerRoute {
     Leave,
     /// Makes the node start over together with its site.
     Rejoin,
+    /// Returns entries of a member's audit log. Gateways pass the request on.
+    AuditEntries,
 }
 
 struct Row {
@@ -134,11 +137,12 @@ static TABLE: [Row; PeerRoute::COUNT] = {
         row(Is::Proofs,          "proofs",  Nodes,            (SMALL,  MEDIUM)),
         row(Is::Leave,           "leave",   Nodes,            (SMALL,  SMALL)),
         row(Is::Rejoin,          "rejoin",  Nodes,            (SMALL,  SMALL)),
+        row(Is::AuditEntries,    "entries", Nodes,            (SMALL,  LARGE)),
     ]
 };
 
 impl PeerRoute {
-    pub const COUNT: usize = 21;
+    pub const COUNT: usize = 22;
 
     pub fn all() -> impl Iterator<Item = Self> {
         TABLE.iter().map(|row| row.route)
@@ -178,7 +182,7 @@ impl PeerRoute {
         matches!(self, Self::Stream)
     }
 
-    /// Whether the gateway of another site may call it. Links serve only replication.
+    /// Whether the gateway of another site may call it. Links serve only replication and the lists of audit logs.
     pub const fn crosses_links(self) -> bool {
         matches!(
             self,
@@ -195,6 +199,7 @@ impl PeerRoute {
                 | Self::Scan
                 | Self::ConfirmSync
                 | Self::ConfirmWrites
+                | Self::AuditEntries
         )
     }
 

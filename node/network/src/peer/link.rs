@@ -4,7 +4,7 @@
 //! 1. `dial.rs` connects, and `port.rs` accepts. Both require the certificate of a node.
 //! 2. `greeting.rs` exchanges the names of the sites and what twins are found by, or the reason for a refusal.
 //! 3. `channels.rs` then carries two HTTP/2 connections, one for the requests of each side. They work like those of
-//!    the peer port, but have only the routes of replication.
+//!    the peer port, but have only the routes of replication and that for entries of audit logs.
 
 mod channels;
 mod dial;

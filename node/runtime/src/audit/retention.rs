@@ -142,7 +142,7 @@ impl ActiveLog {
         is_signed(self.key.public(), &signed).then_some(signed.head)
     }
 
-    /// Records that the entries before `end` are deleted, and deletes their subtrees from the store.
+    /// Records that the entries before `end` are deleted, and deletes their subtrees and notes from the store.
     fn record_deletion(&self, end: u64) -> Result<(), AuditError> {
         let log = LogReader::open(&*self.store, &self.data_dir)?;
         // A member that was away asks for a proof from its old head, and the next start checks the node's own.
@@ -153,7 +153,9 @@ impl ActiveLog {
         batch.put(Column::Local, layout::DELETED, &json(&deletion));
         self.writer.write_batch(batch, Flush::Synced)?;
         self.deleted.store(deletion.count(), Ordering::Relaxed);
-        for (start, end) in deletion.unused_rows() {
+        let subtrees = deletion.unused_rows().into_iter();
+        let subtrees = subtrees.map(|(start, end)| (start.to_vec(), end.to_vec()));
+        for (start, end) in subtrees.chain([(layout::note(0), layout::note(deletion.count()))]) {
             delete_range(&*self.store, Column::Audit, (&start, &end), |batch| {
                 self.writer.write_batch(batch, Flush::Later).map_err(AuditError::from)
             })?;

@@ -48,6 +48,9 @@ impl PeerHandler for PeerApi {
                     self.audit_head(Some(node), &body).await
                 }
                 (PeerRoute::Audit, _) => self.audit_head(None, &body).await,
+                (PeerRoute::AuditEntries, PeerRole::Node(_)) => {
+                    super::audit_entries::answer(&self.database, self.slot.get(), &body).await
+                }
                 (PeerRoute::OperatorCommand | PeerRoute::Relay, PeerRole::Operator(_)) => {
                     match self.slot.operator_api.get() {
                         Some(api) => Ok(api.handle(caller, route, body).await),

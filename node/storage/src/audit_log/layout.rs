@@ -4,6 +4,8 @@
 //! | --- | --- | --- |
 //! | `audit` | sequence | leaf hash, entry |
 //! | `audit` | 0xff, level, index | hash of a complete subtree with 256 leaves or more |
+//! | `audit` | 0xff, 0xf0, sequence | the [note](kvs_core::audit::AccountNote) of an entry about an account, also after the entry is archived |
+//! | `audit` | 0xff, 0xf1, id | the name of a deleted user or group |
 //! | `local` | `audit/…` | both ends of the log in the store, its head and key, heads of other nodes |
 //!
 //! Smaller subtrees are computed from their leaves, 256 at most. Storing them would double the rows of every write.
@@ -13,6 +15,7 @@ use std::collections::BTreeMap;
 use kvs_core::NodeId;
 use kvs_core::audit::{Frontier, Hash, SignedTreeHead};
 use serde::Serialize;
+use uuid::Uuid;
 
 use super::ObservedLog;
 use crate::store::{Column, Read, StoreError};
@@ -60,6 +63,16 @@ pub fn node(level: u32, index: u64) -> [u8; 10] {
     key[1] = u8::try_from(level).unwrap_or(u8::MAX);
     key[2..].copy_from_slice(&index.to_be_bytes());
     key
+}
+
+/// Key of the note of an entry. Its second byte is no level, so earlier releases ignore the row.
+pub fn note(sequence: u64) -> Vec<u8> {
+    [&[NODE, 0xf0][..], &entry(sequence)].concat()
+}
+
+/// Key of the name of a deleted user or group.
+pub fn former_name(id: Uuid) -> Vec<u8> {
+    [&[NODE, 0xf1][..], id.as_bytes()].concat()
 }
 
 /// Key of what was observed of another node's log.

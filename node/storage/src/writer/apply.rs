@@ -1,6 +1,7 @@
 //! Applies a group of writes to the store. Everything that changes versions goes through here: the writer thread, tests
 //! and simulations. Time is an argument, and there are no threads.
 
+mod account_notes;
 mod atomic;
 mod conflicts;
 mod erasure;
@@ -24,7 +25,7 @@ use kvs_core::audit::{Event, KeyHasher, Outcome as AuditOutcome, Subject};
 use kvs_core::conflict::{self, Conflict};
 use kvs_core::decide::{WriteContext, merge_fields};
 use kvs_core::digest::DigestKey;
-use kvs_core::record_kind::{OnFullDisk, RecordKind};
+use kvs_core::record_kind::{OnFullDisk, RecordKind, is_status};
 use kvs_core::retention::Retentions;
 use kvs_core::seen::Interval;
 use kvs_core::timekeeper::Now;
@@ -365,7 +366,7 @@ impl Applier {
         arrival: Arrival,
         head: &Head,
     ) {
-        if group.audit.is_none() {
+        if group.audit.is_none() || is_status(&record.key) {
             return;
         }
         let (event, subject) = match (arrival, head.body, record.kind) {
@@ -447,6 +448,7 @@ impl Applier {
                 self.clock = HybridClock::after(self.clock.last().max(version.timestamp));
                 let Version { uuid, timestamp, expires_at, .. } = version;
                 let receipt = Receipt { uuid, timestamp, created: absence.is_some(), expires_at };
+                group.note_account(&write.record, current.as_ref(), &version);
                 let replaced = current.zip(superseded);
                 let current = self.stage_version(group, &write.record, &key, &version, replaced);
                 if version.origin == self.origin {

@@ -4,6 +4,8 @@ use std::net::Ipv6Addr;
 
 use kvs_core::audit::{Entry, Event, Outcome, Subject};
 use kvs_core::{Right, TokenId, UserId};
+use kvs_storage::audit_log::layout;
+use kvs_storage::store::{Batch, Column, Flush};
 use serde_json::{Value, json};
 
 use crate::access::harness::SecuredNode;
@@ -176,6 +178,56 @@ async fn an_auditor_lists_the_events_of_a_key_and_its_metadata() {
     assert_eq!(listed, expected);
     node.by_socket("GET /api/audit/head", "").await.expect(200);
     node.call("", "GET /api/audit", "").await.assert_kind(401, "credentials-missing");
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn entries_say_which_account_was_changed_and_how_also_after_its_deletion() {
+    let node = SecuredNode::start().await;
+    let from = node.entries().await.len();
+    let token = node.id_of(&node.user("backdoor", &["read"]).await).await;
+    for (line, body) in [
+        ("POST /api/groups", r#"{"name":"ops"}"#),
+        ("PUT /api/groups/ops/members/backdoor", ""),
+        ("PATCH /api/users/backdoor", r#"{"scopes":["write"],"disabled":true}"#),
+        ("DELETE /api/groups/ops", ""),
+        ("DELETE /api/users/backdoor", ""),
+        ("POST /api/users", r#"{"name":"ann"}"#),
+        ("DELETE /api/users/ann/tokens", ""),
+    ] {
+        assert!(node.as_root(line, body).await.status.is_success(), "{line}");
+    }
+    let changes = async || {
+        let page = node.by_socket(&format!("GET /api/audit?from={from}"), "").await;
+        let page = page.expect(200).json();
+        let by_root = page["entries"].as_array().unwrap().iter().filter(|it| it["user"] == "root");
+        let text =
+            |it: &Value| Some(format!("{}: {}", it["account"].as_str()?, it["change"].as_str()?));
+        by_root.filter_map(text).collect::<Vec<_>>()
+    };
+    let listed = changes().await;
+    for expected in [
+        "user backdoor: created with scopes [read]",
+        &format!("token {token} of user backdoor: created with scopes [read]"),
+        "group ops: created with scopes []",
+        "user backdoor in group ops: added",
+        "user backdoor: disabled, scopes changed from [read] to [write]",
+        "user backdoor in group ops: removed",
+        "group ops: deleted",
+        "user backdoor: deleted",
+        "all tokens of user ann: revoked",
+    ] {
+        assert!(listed.iter().any(|change| change == expected), "{expected} in {listed:#?}");
+    }
+
+    // The entry has signed the key of its record, so a note cannot blame another account.
+    let mut batch = Batch::default();
+    let forged = br#"{"key":"_system/users/innocent","change":"created"}"#;
+    for entry in &node.entries().await[from..] {
+        batch.put(Column::Audit, &layout::note(entry.sequence), forged);
+    }
+    node.running.node.database().store().write(&batch, Flush::Later).unwrap();
+    assert_eq!(changes().await, [""; 0]);
     node.stop().await;
 }
 
