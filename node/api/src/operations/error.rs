@@ -126,7 +126,7 @@ pub enum Error {
     #[error(transparent)]
     NotForgotten(#[from] NotForgotten),
     /// It is no fault of this node, so clients and load balancers must not turn away from it.
-    #[error("that member does not answer: {0}")]
+    #[error("{0}")]
     MemberUnreachable(String),
     #[error("the site stays in its cluster: {0}")]
     SiteStays(#[from] LeaveSiteError),

@@ -185,10 +185,12 @@ fn note_former_members(page: &AuditPage) {
 
 /// A node of release 0.5 cannot ask its peers, and its log alone must not pass for the whole list.
 async fn peers_of_earlier_release(client: &Client) -> Result<Vec<Log>, Failure> {
+    // Its head names only the peers at its site that it has checked.
+    output::notice("the node runs a release before 0.6, and lists only its own log");
     let mut logs = Vec::new();
     for peer in client.audit_head(None).await?.peers {
         let mut log = Log { name: peer.node.to_string(), ..Log::default() };
-        log.fail("the node that answers runs a release before 0.6, and lists only its own");
+        log.fail("send the command to that member, or to one that is upgraded");
         logs.push(log);
     }
     Ok(logs)
