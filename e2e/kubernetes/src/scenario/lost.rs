@@ -105,6 +105,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     }
     secret_is_whole(&cluster, "InSync").await?;
     for pod in ["db-1", "db-2"] {
+        cluster.kvs_in(pod, &["cluster", "merge"]).await?;
         cluster.kvs_in(pod, &["cluster", "kept", "--delete", "--yes"]).await?;
     }
     cluster.wait_for_condition("Degraded", "False", "", WITHIN).await?;

@@ -12,13 +12,13 @@ use kvs_runtime::backup::BackupName;
 use kvs_storage::local;
 use kvs_system::config::Environment;
 
-use super::merge::{Options, merge_kept};
+use super::merge::{Options, count_unmerged, merge_kept};
 
 /// List or delete the old stores that a node kept when it started over.
 ///
 /// Each kept store is a backup, which `kvs backup restore` also accepts. There may be a rescue file next to it, which
 /// lists as text the writes that other nodes may lack. Both stay until you delete them, which you must do on the node's
-/// machine. `kvs cluster merge` adds their data to the cluster.
+/// machine. `kvs cluster merge` adds their data to the cluster, and they can be deleted only after that.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -28,6 +28,10 @@ pub(super) struct Kept {
     /// Delete the kept stores
     #[arg(long)]
     delete: bool,
+
+    /// Delete them even if they have writes that were never merged
+    #[arg(long, requires = "delete")]
+    discard: bool,
 
     /// Do not ask for confirmation
     #[arg(long, short)]
@@ -59,10 +63,39 @@ impl Kept {
         table.print()
     }
 
+    fn check_merged(&self, kept: &[KeptStore], environment: &Environment) -> CommandResult {
+        let refusal = |reason: String| {
+            Failure::new(format!(
+                "nothing was deleted, since {reason}; to give up what only the kept stores have, add --discard"
+            ))
+        };
+        if let Some(KeptStore { path, .. }) = lone_rescue_file(kept) {
+            return Err(refusal(format!(
+                "it is unknown whether `kvs import` has merged {path}, which has no backup beside it"
+            )));
+        }
+        for KeptStore { path, .. } in kept.iter().filter(|kept| backup_name(kept).is_some()) {
+            let count = count_unmerged(path, &self.remote, environment).map_err(|failure| {
+                let _exit_code = failure.report();
+                refusal(format!("{path} could not be compared with the cluster"))
+            })?;
+            if count > 0 {
+                return Err(refusal(format!(
+                    "the cluster lacks {count} of the records in {path}; run `kvs cluster merge` first"
+                )));
+            }
+        }
+        Ok(())
+    }
+
     fn delete(&self, kept: &[KeptStore], environment: &Environment) -> CommandResult {
         let files = format::counted(kept.len(), "file");
-        let question =
-            format!("Writes that are only in the {files} of this node will be lost. Continue?");
+        let question = if self.discard {
+            format!("Writes that are only in the {files} of this node will be lost. Continue?")
+        } else {
+            self.check_merged(kept, environment)?;
+            format!("A merge would add nothing from the {files} of this node. Delete them?")
+        };
         block_on(async {
             question::confirm(&self.remote.node_client(environment)?, self.yes, &question).await
         })?;
@@ -93,25 +126,26 @@ impl Kept {
 pub(super) fn merge(options: Options, remote: &Remote, environment: &Environment) -> CommandResult {
     let kept = kept_stores(remote, environment)?;
     check_present(&kept)?;
-    let (backups, rescue_files): (Vec<_>, Vec<_>) =
-        kept.iter().partition(|kept| backup_name(kept).is_some());
-    for backup in backups.iter().rev() {
+    for backup in kept.iter().rev().filter(|kept| backup_name(kept).is_some()) {
         output::notice(&backup.path);
         merge_kept(&backup.path, options, remote, environment)?;
     }
-    // A rescue file has the time of its backup, and nothing that this lacks. Earlier releases kept no backup.
-    let has_backup = |file: &KeptStore| {
-        backups.iter().filter_map(|kept| backup_name(kept)).any(|name| {
-            name.time().is_some_and(|time| file.path.ends_with(&format!("-{time}.ndjson")))
-        })
-    };
-    match rescue_files.into_iter().find(|file| !has_backup(file)) {
+    match lone_rescue_file(&kept) {
         Some(file) => Err(Failure::new(format!(
             "{} has no backup beside it: `kvs import` merges it",
             file.path
         ))),
         None => Ok(()),
     }
+}
+
+/// A rescue file has the time of its backup, and nothing that this lacks. Earlier releases kept no backup.
+fn lone_rescue_file(kept: &[KeptStore]) -> Option<&KeptStore> {
+    let has_backup = |file: &KeptStore| {
+        let mut times = kept.iter().filter_map(|kept| backup_name(kept)?.time());
+        times.any(|time| file.path.ends_with(&format!("-{time}.ndjson")))
+    };
+    kept.iter().find(|file| backup_name(file).is_none() && !has_backup(file))
 }
 
 /// Shows what a merge would do. The node has joined whether or not this works, so an error is only reported.

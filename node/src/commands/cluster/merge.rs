@@ -79,7 +79,7 @@ pub(super) struct Options {
     #[arg(long)]
     allow_wider_access: bool,
 
-    /// How many records are listed, if not all.
+    /// How many records are listed, if not all. With none, there is no summary either.
     #[arg(skip)]
     most_lines: Option<u64>,
 }
@@ -117,13 +117,24 @@ pub(super) fn merge_kept(
         return merge(&source, options, remote, environment)?.check();
     }
     let summary = merge(&source, Options { dry_run: true, ..options }, remote, environment)?;
-    if summary.added + summary.replaced + summary.deleted + summary.withheld == 0 {
+    if summary.unmerged() == 0 {
         return Ok(());
     }
     Err(Failure::new(format!(
         "nothing was merged, since this store went on with later writes on {later}: rejoin and merge there \
          first; what is still missing then, `kvs cluster merge {backup}` adds"
     )))
+}
+
+/// The number of records that the cluster lacks of a kept store. Prints nothing.
+pub(super) fn count_unmerged(
+    backup: &str,
+    remote: &Remote,
+    environment: &Environment,
+) -> Result<u64, Failure> {
+    let source = Source::unpack(backup, &KeyOptions::default())?;
+    let options = Options { dry_run: true, allow_wider_access: true, most_lines: Some(0) };
+    Ok(merge(&source, options, remote, environment)?.unmerged())
 }
 
 /// Lists what is kept or withheld and, in a dry run, what would change. Ends with a summary.
@@ -156,7 +167,11 @@ fn merge(
             merging.report(MergedRecord { kind, name, action: MergeAction::Keep, reason })?;
         }
         summary = merging.summary;
-        if remote.json { output::json(&summary) } else { output::line(&summary) }
+        match options.most_lines {
+            Some(0) => Ok(()),
+            _ if remote.json => output::json(&summary),
+            _ => output::line(&summary),
+        }
     })?;
     Ok(summary)
 }
@@ -315,6 +330,11 @@ struct Summary {
 }
 
 impl Summary {
+    /// For a dry run, the records that a merge would write or withhold.
+    const fn unmerged(&self) -> u64 {
+        self.added + self.replaced + self.deleted + self.withheld
+    }
+
     fn check(&self) -> CommandResult {
         if self.withheld == 0 {
             return Ok(());
