@@ -1,6 +1,32 @@
-//! The target of backups, and the servers that they may use.
+//! The schedule and the target of backups, and the servers that they may use.
 
 use std::{fmt, net::IpAddr, path::PathBuf, str::FromStr};
+
+use crate::schedule::{Schedule, ScheduleError};
+
+/// When a node makes backups without a request.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum BackupSchedule {
+    /// On each day on which the store has changed.
+    #[default]
+    Daily,
+    /// Backups are made only on request.
+    Never,
+    /// At these times, whether or not the store has changed.
+    At(Schedule),
+}
+
+impl FromStr for BackupSchedule {
+    type Err = ScheduleError;
+
+    fn from_str(text: &str) -> Result<Self, ScheduleError> {
+        match text {
+            "daily" => Ok(Self::Daily),
+            "never" => Ok(Self::Never),
+            _ => Schedule::with_zone(text).map(Self::At),
+        }
+    }
+}
 
 /// The location of backups.
 #[derive(Clone, Debug, PartialEq, Eq)]

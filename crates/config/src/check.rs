@@ -4,13 +4,12 @@ use std::{fmt::Display, path::PathBuf, str::FromStr};
 
 use crate::{
     address::{Network, Seed},
-    backup::{BackupTarget, check_credentials_url, check_endpoint},
+    backup::{BackupSchedule, BackupTarget, check_credentials_url, check_endpoint},
     error::{Problem, Reason},
     issuer::check_address,
     load::Effective,
     quantity::Size,
     recipient,
-    schedule::Schedule,
     settings::Settings,
     site::check_link,
 };
@@ -51,7 +50,10 @@ pub(crate) fn refusals(effective: &Effective) -> impl Iterator<Item = Problem> {
         ("queue_size", queue_size(settings)),
         ("limits.batch_size", fits_value(settings, settings.limits.batch_size)),
         ("limits.answer_size", fits_value(settings, settings.limits.answer_size)),
-        ("backup_schedule", malformed("schedule", &settings.backup_schedule, Schedule::with_zone)),
+        (
+            "backup_schedule",
+            malformed("schedule", &settings.backup_schedule, BackupSchedule::from_str),
+        ),
         ("backup_target", malformed(place, &settings.backup_target, BackupTarget::from_str)),
         ("backup_recipients", recipient::refusal(&settings.backup_recipients)),
         ("backup_s3.endpoint", malformed(place, &s3.endpoint, check_endpoint)),

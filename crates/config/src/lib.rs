@@ -34,7 +34,7 @@ pub use crate::{
         AdvertiseAddress, AdvertiseAddressError, Network, NetworkError, PEER_PORT_OFFSET, Seed,
         SeedError,
     },
-    backup::{BackupTarget, TargetError, check_credentials_url, check_endpoint},
+    backup::{BackupSchedule, BackupTarget, TargetError, check_credentials_url, check_endpoint},
     choice::{ClientName, Durability, LogFormat, LogLevel},
     error::{ConfigError, Problem, Reason},
     issuer::{AddressError, OidcIssuer, check_address},

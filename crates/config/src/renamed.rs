@@ -34,7 +34,7 @@ const RENAMED: &[(&str, Replacement)] = &[
     ("rate_limit_requests", Renamed("rate_limit", "100")),
     ("tamper_log_enabled", Renamed("tamper_logging_enabled", "true")),
     ("tamper_log_actions", Removed("every change is logged once tamper_logging_enabled is true")),
-    ("backup_enabled", Removed("backups are made if there is a backup_schedule")),
+    ("backup_enabled", Removed("backups are made unless backup_schedule is never")),
     ("backup_path", Renamed("backup_target", "/var/backups/kvs")),
     ("backup_retention_days", Renamed("backup_retention", "7d")),
     ("cluster_secret", Renamed("cluster_file", "cluster.kvs")),

@@ -5,7 +5,9 @@
 
 pub mod access;
 mod dates;
+pub mod endings;
 pub mod provenance;
+pub mod replay;
 pub mod revocations;
 
 use serde::{Deserialize, Serialize};
@@ -102,6 +104,8 @@ pub enum Kept {
     Newer,
     #[error("it was deleted later here")]
     Deleted,
+    #[error("it was erased here")]
+    Erased,
     #[error("the two stores have different records for this name")]
     OtherAccount,
     #[error("it came with an earlier merge, and it is not known which store has the later fields")]

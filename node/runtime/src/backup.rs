@@ -8,19 +8,24 @@
 //! as the disk writes.
 //!
 //! Reading order: [`Manifest`], [`storage`] (where backups are), [`archive`] (files to bytes and back), [`create`],
-//! [`catalog`] (lists, reads and deletes backups), [`restore`](mod@restore) (also verifies them), [`timetable`].
+//! [`catalog`] (lists, reads and deletes backups), [`restore`](mod@restore) (also verifies them), [`timetable`],
+//! [`daily`] (the default schedule), [`ended`] (what a restore must not bring back).
 
 mod access;
 mod archive;
 mod catalog;
 mod create;
+mod daily;
 mod encryption;
+mod ended;
 pub mod image;
 mod loose;
+mod making;
 mod manifest;
 mod name;
 mod plan;
 mod restore;
+mod schedule;
 pub mod start_over;
 pub mod storage;
 mod target_check;
@@ -35,9 +40,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use kvs_client::{Backup, BackupFailure, BackupProgress, BackupStatus};
-use kvs_config::{Schedule, Settings};
+use kvs_config::{BackupSchedule, Settings};
 use kvs_core::UnixMillis;
-use kvs_core::causes::with_causes;
 use kvs_storage::records::Source;
 use kvs_storage::store::RocksStore;
 use thiserror::Error;
@@ -48,7 +52,7 @@ pub use archive::{DamageError, Progress, check_checksum};
 pub use catalog::{CatalogError, Found, find, unpack};
 pub use create::{CreateError, create_in};
 pub use encryption::{Decrypted, KeyError, is_encrypted};
-use kvs_system::time::monotonic;
+pub use ended::replay::Replayed;
 pub use loose::{LooseArchive, LooseError};
 pub use manifest::{Manifest, ManifestError};
 pub use name::BackupName;
@@ -61,9 +65,6 @@ use storage::{BackupStorage, BackupStorageError, Stored};
 
 use crate::database::Database;
 
-/// Interval between checks of the schedule.
-const CHECK_EVERY: Duration = Duration::from_millis(250);
-
 /// The backups of a node.
 pub struct Backups {
     /// `None` if the store is in memory.
@@ -71,18 +72,23 @@ pub struct Backups {
     first_storage: Arc<dyn BackupStorage>,
     plan: watch::Sender<Plan>,
     state: Mutex<State>,
+    /// Held while a backup is made, so that a requested one waits until the daily one has given way.
+    turn: tokio::sync::Mutex<()>,
+    recorder: tokio::sync::Mutex<ended::recorder::Recorder>,
     unpacked: unpacked::Unpacked,
 }
 
 #[derive(Default)]
 struct State {
     timetable: timetable::Timetable,
-    running: Option<(BackupName, Arc<Progress>)>,
+    running: Option<Arc<making::Run>>,
     last_success: Option<Backup>,
     last_duration: Option<Duration>,
     last_failure: Option<BackupFailure>,
     /// Why the target cannot be written, until a later check or a backup succeeds.
     target_fault: Option<BackupFailure>,
+    /// Why the record of ended access is not current.
+    record_fault: Option<BackupFailure>,
     made: u64,
     failed: u64,
 }
@@ -106,13 +112,15 @@ impl Backups {
     ) -> Result<Self, BackupStorageError> {
         let plan = Plan::new(settings)?;
         let mut state = State::default();
-        state.timetable.schedule = schedule_of(settings);
+        state.timetable.set_schedule(schedule_of(settings));
         unpacked::remove_all(&settings.data_dir);
         Ok(Self {
             store,
             first_storage: plan.storage.clone(),
             plan: watch::Sender::new(plan),
             state: Mutex::new(state),
+            turn: tokio::sync::Mutex::default(),
+            recorder: tokio::sync::Mutex::default(),
             unpacked: unpacked::Unpacked::default(),
         })
     }
@@ -139,25 +147,35 @@ impl Backups {
 
     /// Applies a changed schedule.
     pub fn reschedule(&self, settings: &Settings) {
-        self.lock().timetable.schedule = schedule_of(settings);
+        self.lock().timetable.set_schedule(schedule_of(settings));
     }
 
     /// Running, scheduled and past backups.
     pub fn status(&self) -> BackupStatus {
         let (target, state) = (self.present_storage().to_string(), self.lock());
-        let running = state.running.as_ref().map(|(name, progress)| {
-            let (done, total) = progress.get();
-            BackupProgress { name: name.to_string(), done, total }
+        let running = state.running.as_ref().map(|run| {
+            let (done, total) = run.progress.get();
+            BackupProgress { name: run.name.to_string(), done, total }
         });
+        let schedule = match state.timetable.schedule() {
+            BackupSchedule::Daily => Some("daily".to_owned()),
+            BackupSchedule::Never => None,
+            BackupSchedule::At(times) => Some(times.to_string()),
+        };
+        // An earlier failure must not hide why the node has a problem now.
+        let fault = state.target_fault.as_ref().or(state.record_fault.as_ref());
+        let failure = state.last_failure.as_ref();
+        let last_failure =
+            if state.timetable.is_failing() { failure } else { fault.or(failure) }.cloned();
         let millis = |took: Duration| u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
         BackupStatus {
             target,
-            schedule: state.timetable.schedule.as_ref().map(ToString::to_string),
+            schedule,
             next: state.timetable.next(),
             running,
             last_success: state.last_success.clone(),
             last_duration: state.last_duration.map(millis),
-            last_failure: state.last_failure.clone().or_else(|| state.target_fault.clone()),
+            last_failure,
             made: state.made,
             failed: state.failed,
         }
@@ -180,12 +198,13 @@ impl Backups {
         Ok(found)
     }
 
-    /// As [`Self::find`], but also without those that any node with this storage is pruning. That is never the newest.
+    /// As [`Self::find`], but also without those that any node with this storage is pruning. Those are never the newest.
     pub fn find_at(&self, now: UnixMillis) -> Result<Vec<Found>, BackupStorageError> {
         let retention = self.plan.borrow().settings.backup_retention.into();
-        let mut found = self.find()?.into_iter();
-        let newest = found.next().into_iter();
-        Ok(newest.chain(found.filter(|older| !older.is_being_pruned(retention, now))).collect())
+        let mut found = self.find()?;
+        let older = found.split_off(found.len().min(catalog::KEPT_BACKUPS));
+        found.extend(older.into_iter().filter(|older| !older.is_being_pruned(retention, now)));
+        Ok(found)
     }
 
     /// The archive of a backup with its name and size, if it exists. Blocks.
@@ -231,140 +250,12 @@ impl Backups {
 
     /// Whether this backup is being made.
     pub fn is_making(&self, name: &BackupName) -> bool {
-        self.lock().running.as_ref().is_some_and(|(running, _)| running == name)
-    }
-
-    /// Starts a backup in the background. The node must have all data of its cluster.
-    pub fn begin(self: &Arc<Self>, database: &Arc<Database>) -> Result<BackupName, BeginError> {
-        if database.lifecycle().is_restart_requested() {
-            return Err(BeginError::NotCaughtUp);
-        }
-        let store = self.store.clone().ok_or(BeginError::NotOnDisk)?;
-        let at = database.now();
-        let name = BackupName::new(database.identity().node, at);
-        let progress = Arc::new(Progress::default());
-        let mut state = self.lock();
-        if let Some((running, _)) = &state.running {
-            return Err(BeginError::Busy(running.clone()));
-        }
-        state.running = Some((name.clone(), progress.clone()));
-        state.timetable.began(at);
-        drop(state);
-        let making = self.clone().make(database.clone(), store, name.clone(), at, progress);
-        database.lifecycle().spawn(making);
-        Ok(name)
-    }
-
-    /// Makes a backup, then deletes old ones.
-    async fn make(
-        self: Arc<Self>,
-        database: Arc<Database>,
-        store: Arc<RocksStore>,
-        name: BackupName,
-        at: UnixMillis,
-        progress: Arc<Progress>,
-    ) {
-        let began = monotonic();
-        let making = kvs_system::task::spawn_blocking({
-            let (plan, database, name) =
-                (self.plan.borrow().clone(), database.clone(), name.clone());
-            move || {
-                let options = create::CreateOptions {
-                    store: &store,
-                    data_dir: &database.settings().data_dir,
-                    storage: &*plan.storage,
-                    name: &name,
-                    node_name: &database.name(),
-                    recipients: &plan.settings.backup_recipients,
-                    at,
-                    stop: database.lifecycle().ending_tasks(),
-                    progress: &progress,
-                };
-                plan.remove_interrupted(&database);
-                let made = create::create(&options)?;
-                plan.delete_old(&database, &name, &made)?;
-                Ok::<_, CreateError>(made)
-            }
-        });
-        match making.await {
-            Ok(Ok(create::Made { manifest, encrypted })) => {
-                let took = began.elapsed();
-                let (bytes, is_encrypted) =
-                    (encrypted.as_ref().unwrap_or(&manifest.archive).size, encrypted.is_some());
-                tracing::info!(backup = %name, bytes, encrypted = is_encrypted, ?took, "a backup was made");
-                let made = Found { name, size: bytes, is_encrypted, manifest: Ok(manifest) };
-                self.done(made.view(), took);
-            }
-            Ok(Err(error)) => {
-                let reason = with_causes(&error);
-                tracing::error!(backup = %name, reason, "a backup was not made");
-                self.failed(&name, &database, reason);
-            }
-            Err(error) => self.failed(&name, &database, error.to_string()),
-        }
-    }
-
-    /// Runs the schedule until the node stops. `begin` calls [`Self::begin`] if the node may make a backup now.
-    pub async fn run_schedule(self: Arc<Self>, database: Arc<Database>, begin: impl Fn() + Send) {
-        database.lifecycle().spawn_until_stop(self.clone().check_target(database.clone()));
-        let mut ticks = kvs_system::time::ticks(CHECK_EVERY);
-        let last = self.find_last(&database).await.unwrap_or(database.identity().first_started);
-        self.lock().timetable.resume(last, database.now());
-        while database.lifecycle().ending_tasks().run_until_cancelled(ticks.tick()).await.is_some()
-        {
-            let (now, uptime) = (database.now(), database.uptime());
-            let is_due = self.lock().timetable.advance(now, uptime);
-            if is_due {
-                begin();
-            }
-        }
-    }
-
-    /// The time of this node's last backup, which also becomes part of the status. Backups dated in the future are ignored.
-    async fn find_last(self: &Arc<Self>, database: &Database) -> Option<UnixMillis> {
-        let backups = self.clone();
-        let finding = kvs_system::task::spawn_blocking(move || backups.find());
-        let found =
-            match database.lifecycle().ending_tasks().run_until_cancelled(finding).await?.ok()? {
-                Ok(found) => found,
-                Err(error) => {
-                    let reason = with_causes(&error);
-                    tracing::warn!(reason, "the time of the last backup cannot be read");
-                    return None;
-                }
-            };
-        let node = database.identity().node;
-        let own = found
-            .iter()
-            .filter(|found| found.name.is_of(node) && found.name.time() <= Some(database.now()));
-        let last = own.filter(|found| found.manifest.is_ok()).map(Found::view).next()?;
-        let created = last.created.map(UnixMillis);
-        self.lock().last_success.get_or_insert(last);
-        created
+        self.lock().running.as_ref().is_some_and(|run| run.name == *name)
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
         // No code that holds the lock can panic half-way.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn done(&self, manifest: Backup, took: Duration) {
-        let mut state = self.lock();
-        state.made += 1;
-        state.target_fault = None;
-        state.timetable.succeeded();
-        state.last_success = Some(manifest);
-        state.last_duration = Some(took);
-        state.running = None;
-    }
-
-    fn failed(&self, name: &BackupName, database: &Database, reason: String) {
-        let mut state = self.lock();
-        state.failed += 1;
-        state.timetable.failed(database.uptime());
-        state.last_failure =
-            Some(BackupFailure { name: name.to_string(), at: database.now().0, reason });
-        state.running = None;
     }
 }
 
@@ -375,6 +266,11 @@ impl fmt::Debug for Backups {
 }
 
 /// An invalid schedule was refused with the configuration.
-fn schedule_of(settings: &Settings) -> Option<Schedule> {
-    Schedule::with_zone(settings.backup_schedule.as_deref()?).ok()
+fn schedule_of(settings: &Settings) -> BackupSchedule {
+    match settings.backup_schedule.as_deref() {
+        Some(text) => text.parse().unwrap_or_default(),
+        // The hub has the data of an edge, whose disk is often small.
+        None if settings.edge_file.is_some() => BackupSchedule::Never,
+        None => BackupSchedule::Daily,
+    }
 }

@@ -6,6 +6,7 @@ mod attempts;
 pub mod deployments;
 mod disk_monitor;
 pub mod edges;
+mod endings;
 mod lifecycle;
 mod open;
 mod pools;
@@ -41,6 +42,7 @@ use tokio::sync::watch;
 use self::attempts::RecordLocks;
 use self::deployments::Deployments;
 use self::edges::Edges;
+use self::endings::KnownEndings;
 use self::readers::Readers;
 use self::roll_calls::RollCalls;
 use self::schemas::Schemas;
@@ -82,6 +84,7 @@ pub struct Database {
     key_lists: KeyLists,
     schemas: Arc<Schemas>,
     edges: Arc<Edges>,
+    endings: Arc<KnownEndings>,
     deployments: Arc<Deployments>,
     roll_calls: Arc<RollCalls>,
     access_changes: Arc<AccessChanges>,
@@ -277,6 +280,10 @@ impl Database {
 
     pub fn edges(&self) -> &Edges {
         &self.edges
+    }
+
+    pub(crate) fn endings(&self) -> &KnownEndings {
+        &self.endings
     }
 
     pub fn deployments(&self) -> &Deployments {

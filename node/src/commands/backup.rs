@@ -21,7 +21,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Create, verify and restore backups of a node.
 ///
-/// A node also creates backups automatically in its `backup_target`, according to its `backup_schedule`. A backup
+/// A node creates a backup in its `backup_target` on each day on which its store has changed, unless it is an edge or has
+/// another `backup_schedule`. It keeps its newest seven, and those within `backup_retention`. A backup
 /// contains all of the node's data, including history. It does not contain the cluster file, without which the restored
 /// tokens are invalid. If `backup_recipients` is set, backups are encrypted.
 #[derive(Debug, Args)]
@@ -174,7 +175,10 @@ async fn print_status(remote: &Remote, environment: &Environment) -> CommandResu
     }
     let none = || "none".to_owned();
     output::line(format_args!("target    {}", status.target))?;
-    let schedule = status.schedule.unwrap_or_else(|| "on demand only".to_owned());
+    let schedule = match status.schedule.as_deref() {
+        Some("daily") => "daily, if the store has changed",
+        schedule => schedule.unwrap_or("on demand only"),
+    };
     output::line(format_args!("schedule  {schedule}"))?;
     output::line(format_args!("next      {}", status.next.map_or_else(none, format::utc)))?;
     if let Some(running) = status.running {

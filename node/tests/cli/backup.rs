@@ -1,11 +1,14 @@
 //! `kvs backup`.
 
 use std::fmt::Write as _;
+use std::path::Path;
 
-use assert_cmd::assert::OutputAssertExt as _;
+use assert_cmd::assert::{Assert, OutputAssertExt as _};
 use serde_json::Value;
 
-use crate::support::{Home, Machine, OneNode, Site, http, one_line, stderr, stdout, wait};
+use crate::support::{
+    Home, Machine, OneNode, Site, TestClock, http, one_line, stderr, stdout, wait,
+};
 
 fn import(machine: &Machine, url: &str, keys: usize, size: usize) {
     let mut lines = String::new();
@@ -48,7 +51,7 @@ fn a_backup_is_created_listed_verified_and_restored() {
     let listed = stdout(&machine.kvs(["backup", "list", "--server", &url]).assert().success());
     assert!(listed.contains("ok") && listed.lines().count() == 2, "{listed}");
     let status = stdout(&machine.kvs(["backup", "status", "--server", &url]).assert().success());
-    assert!(status.contains("on demand only"), "{status}");
+    assert!(status.contains("daily, if the store has changed"), "{status}");
     let several = format!("{url},{url}");
     for (action, output) in [("list", listed), ("status", status)] {
         let of_one = machine.kvs(["backup", action, "--server", &several]).assert().success();
@@ -281,4 +284,108 @@ async fn a_restore_can_revoke_all_tokens_before_the_node_serves_and_does_so_once
     node.stop().await;
     let _node = home.start();
     assert_eq!(first_status(&new).await, 200);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_makes_backups_unasked_and_one_after_a_mistake_deletes_no_old_one() {
+    const DAY: i64 = 86_400_000;
+    let clock = TestClock::new(Home::new(""));
+    let node = clock.home.start_ready().await;
+    node.put("shop/limit", "100").await;
+    let status = async || node.client().backup_status().await.unwrap();
+    wait::until("a backup is planned", async || status().await.next).await;
+    clock.pass(DAY);
+    let good = wait::until("it is made", async || status().await.last_success).await.name;
+    clock.pass(9 * DAY);
+    node.delete("shop/limit").await;
+    clock.home.run(["backup", "create"]);
+    clock.home.run(["rollback", "shop", "--from-backup", &good, "--yes"]);
+    assert_eq!(node.text("shop/limit").await.as_deref(), Some("100"));
+}
+
+/// Moves the data of a stopped node to the folder `lost`, and returns a command that restores its backup of this name.
+fn restore_after_loss(home: &Home, backup: &str) -> impl Fn(&Path) -> Assert {
+    let lost = home.folder().join("lost");
+    std::fs::rename(home.data(), &lost).unwrap();
+    let backup = lost.join("backups").join(backup);
+    move |cluster_file| {
+        let mut restore = home.program();
+        restore.args(["backup", "restore"]).arg(&backup).arg("--data-dir").arg(home.data());
+        restore.arg("--cluster").arg(cluster_file).assert()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_brings_back_no_revoked_token_deleted_edge_or_erased_password() {
+    let site = Site::new();
+    let home = site.home(1, "auth_enabled: true\n");
+    let node = home.start_ready().await;
+    node.wait_until_ready().await;
+    let run = |line: &str| home.run(line.split(' '));
+    let token = |user: &str| run(&format!("token create --user {user} --ttl never"));
+    run("user create app --scope read");
+    run("user create leaked --scope read");
+    run("edge invite stolen --pull catalog");
+    run("edge invite shop --pull catalog --pull prices");
+    run("put catalog/note 770077");
+    let (leaked, app, created) = (token("leaked"), token("app"), run("backup create"));
+    let backup = created.split(':').next().unwrap();
+    run("token revoke --user leaked");
+    run("user delete stolen --yes");
+    run("edge update shop --remove prices");
+    run("put catalog/note 1");
+    run("erase catalog/note --keep-current --yes");
+    let successor = token("leaked");
+    home.attempt(["rollback", "catalog", "--from-backup", backup, "--yes"]);
+    assert_eq!(run("get catalog/note"), "1\n");
+    node.stop().await;
+
+    let restored = restore_after_loss(&home, backup)(&home.folder().join("lost/cluster.kvs"));
+    let report = stdout(&restored.success());
+    assert!(report.contains("stays ended") && report.contains("erased: catalog/note"), "{report}");
+    let node = home.start_ready().await;
+    node.wait_until_ready().await;
+    for (token, status) in [(leaked, 401), (app, 200), (successor, 200)] {
+        let list = http().get(format!("{}/kv/_ls", node.url())).bearer_auth(token.trim());
+        assert_eq!(list.send().await.unwrap().status(), status);
+    }
+    let edges = run("edge list --json");
+    assert!(
+        edges.contains("shop") && !edges.contains("stolen") && !edges.contains("prices"),
+        "{edges}"
+    );
+    for read in ["get", "history", "restore"] {
+        let output = home.attempt([read, "catalog/note"]);
+        let has_value = String::from_utf8_lossy(&output.stdout).contains("770077");
+        assert!(!has_value && (read == "history" || !output.status.success()), "{output:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_refuses_a_cluster_file_from_before_a_rotation() {
+    let site = Site::new();
+    let home = site.home(1, "auth_enabled: true\n");
+    home.start_ready().await.stop().await;
+    let (file, before) = (home.data().join("cluster.kvs"), home.folder().join("before.kvs"));
+    std::fs::copy(&file, &before).unwrap();
+    for step in ["add", "promote 2", "drop 2"] {
+        home.program()
+            .args(["cluster", "rotate"])
+            .arg(&file)
+            .args(step.split(' '))
+            .assert()
+            .success();
+    }
+    let node = home.start_ready().await;
+    node.wait_until_ready().await;
+    home.run(["token", "rotate-key", "--revoke-old"]);
+    let created = home.run(["backup", "create"]);
+    node.stop().await;
+
+    let restore = restore_after_loss(&home, created.split(':').next().unwrap());
+    one_line(&restore(&before).code(1), ["a rotation"]);
+    restore(&home.folder().join("lost/cluster.kvs")).success();
+    let node = home.start_ready().await;
+    node.wait_until_ready().await;
+    home.run(["token", "create", "--root"]);
 }

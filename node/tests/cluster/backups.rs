@@ -144,3 +144,22 @@ async fn a_watch_starts_over_in_a_cluster_that_was_restored_from_a_backup() {
     let mut watch = node.client().watch("", watch.cursor()).await.unwrap();
     assert!(matches!(watch.next().await, Some(Ok(WatchEvent::Reset(_)))));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_merge_brings_back_no_erased_value_whose_delete_was_purged() {
+    let site = Site::new();
+    let settings = "clustering_enabled: false\ntombstone_retention: 1s\n";
+    let [other, home] = [1, 2].map(|number| site.home(number, settings));
+    let source = other.start_ready().await;
+    source.put("password", "1").await;
+    let file = back_up(&source, &other).await;
+    let node = home.start_ready().await;
+    node.put("password", "1").await;
+    node.delete("password").await;
+    home.run(["erase", "password", "--yes"]);
+    let is_purged =
+        async || node.client().get("password").await.unwrap_err().to_string().contains("never");
+    wait::until("the delete is purged", is_purged).await;
+    let merged = home.run(["cluster", "merge", file.to_str().unwrap()]);
+    assert!(merged.contains("keep key password: it was erased here"), "{merged}");
+}

@@ -47,6 +47,11 @@ async fn wait_for_progress(client: &Client, percent: u64) {
     tokio::time::timeout(DEADLINE, waiting).await.expect("the backup makes no progress");
 }
 
+/// Whether it is a record of ended access, or the beginning of one.
+fn is_record(file: &Path) -> bool {
+    file.file_name().unwrap().to_string_lossy().contains("ended-")
+}
+
 async fn idle(client: &Client) -> BackupStatus {
     let ended =
         async || Some(client.backup_status().await.unwrap()).filter(|it| it.running.is_none());
@@ -83,7 +88,8 @@ async fn a_backup_during_which_the_process_is_killed_is_complete_or_absent() {
     }
     // A kill just before the manifest leaves a complete archive.
     for file in std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
-        if !found.iter().any(|found| file.ends_with(found.name.manifest())) {
+        let is_manifest = found.iter().any(|found| file.ends_with(found.name.manifest()));
+        if !is_manifest && !is_record(&file) {
             assert_eq!(file.extension().unwrap(), "zst");
             backup::check_checksum(std::fs::File::open(file).unwrap()).unwrap();
         }
@@ -105,7 +111,7 @@ async fn a_kill_during_an_encrypted_backup_leaves_no_plain_archive() {
         let files = std::fs::read_dir(home.data().join("backups"))
             .unwrap()
             .map(|entry| entry.unwrap().path());
-        files.filter(|file| !file.to_string_lossy().contains("manifest"))
+        files.filter(|file| !file.to_string_lossy().contains("manifest") && !is_record(file))
     };
     assert!(
         archives()

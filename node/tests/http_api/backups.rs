@@ -49,21 +49,21 @@ async fn a_backup_is_created_listed_counted_in_metrics_and_deleted() {
 async fn a_backup_that_is_being_pruned_is_not_listed_as_damaged() {
     let node = TestNode::start();
     let mut names = Vec::new();
-    for _backup in 0..2 {
+    for _backup in 0..8 {
         node.call("POST /api/backups", &[], "").await.expect(202);
         names.push(finished(&node).await["last_success"]["name"].as_str().unwrap().to_owned());
         node.advance(std::time::Duration::from_hours(1));
     }
     let list = async || node.get("/api/backups").await.expect(200).json();
     let target = list().await["target"].as_str().unwrap().to_owned();
-    for name in &names {
+    for name in &names[..2] {
         std::fs::remove_file(format!("{target}/{name}.tar.zst")).unwrap();
     }
-    assert_eq!(list().await["backups"][1]["damaged"], "its data is missing");
+    assert_eq!(list().await["backups"][7]["damaged"], "its data is missing");
 
     node.advance(std::time::Duration::from_hours(7 * 24));
     let left = list().await["backups"].as_array().unwrap().clone();
-    assert_eq!((left.len(), &left[0]["damaged"]), (1, &"its data is missing".into()));
+    assert_eq!((left.len(), &left[6]["damaged"]), (7, &"its data is missing".into()));
 }
 
 #[tokio::test]

@@ -58,11 +58,11 @@ pub struct BackupStarted {
 pub struct BackupStatus {
     /// The location of backups.
     pub target: String,
-    /// The schedule, as five cron fields in UTC, or after `CRON_TZ=` and their time zone. Missing if backups are created only
-    /// on request.
+    /// The schedule, as `daily`, or as five cron fields in UTC, or after `CRON_TZ=` and their time zone. Missing if backups are
+    /// created only on request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<String>,
-    /// When the next backup starts, in Unix milliseconds.
+    /// When the next backup starts, in Unix milliseconds. A daily one is skipped if the store has not changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<u64>,
     /// The backup in progress.

@@ -66,7 +66,7 @@ fn names_of_the_first_kvs_are_told_the_new_name_and_form() {
     }
     check(
         "backup_enabled: true",
-        "backup_enabled: this no longer exists: backups are made if there is a backup_schedule",
+        "backup_enabled: this no longer exists: backups are made unless backup_schedule is never",
     );
     let env = [("KVS__GOSSIP_INTERVAL_MIN", "60")];
     let message = "KVS__GOSSIP_INTERVAL_MIN: this was renamed: write KVS__GOSSIP_INTERVAL=1s";
@@ -267,8 +267,8 @@ fn control_characters_are_shown_escaped() {
 #[test]
 fn backups_are_told_what_a_schedule_a_target_and_an_endpoint_may_be() {
     check(
-        "backup_schedule: daily",
-        "backup_schedule: daily is not a schedule: write five fields, such as `0 3 * * *`: \
+        "backup_schedule: weekly",
+        "backup_schedule: weekly is not a schedule: write five fields, such as `0 3 * * *`: \
          minute, hour, day of the month, month, day of the week",
     );
     check(

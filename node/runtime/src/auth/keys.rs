@@ -21,6 +21,8 @@ const SEALED_LEN: usize = NONCE_LEN + 32 + MAX_TAG_LEN;
 pub struct ClusterKeys {
     /// The audience of tokens.
     pub cluster: Uuid,
+    /// The public names of the file's secrets.
+    pub(crate) fingerprints: Vec<String>,
     first: (String, [u8; 32]),
     /// Secrets that seal private keys: the current one and, during a rotation, others.
     secrets: Vec<[u8; 32]>,
@@ -30,7 +32,7 @@ impl ClusterKeys {
     pub(crate) fn of(file: &ClusterFile) -> Self {
         let first = (file.signing_key().id().to_owned(), *file.signing_key().seed());
         let secrets = (0..file.secrets().len()).filter_map(|at| file.accounts_key(at)).collect();
-        Self { cluster: file.cluster(), first, secrets }
+        Self { cluster: file.cluster(), fingerprints: file.fingerprints(), first, secrets }
     }
 
     /// Returns the ID and the public key of the first key.

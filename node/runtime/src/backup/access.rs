@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use kvs_client::ClusterFile;
-use kvs_core::account::{AccountPath, SigningKey};
+use kvs_core::account::AccountPath;
+use kvs_core::store_merge::endings::Endings;
 use kvs_core::{Command, UnixMillis, VersionId};
 use kvs_storage::local::{self, Identity};
 use kvs_storage::store::{Batch, Flush, Read, RocksOptions, RocksStore, Store as _, StoreError};
@@ -12,7 +13,7 @@ use kvs_system::config::CLUSTER_FILE;
 use kvs_system::data_dir::DataLock;
 use uuid::Uuid;
 
-use super::RestoreError;
+use super::{Manifest, RestoreError};
 use crate::auth::{self, ClusterKeys};
 use crate::cluster::STANDALONE_CLUSTER_FILE;
 use crate::database::edges::terms::{EnrolmentTerms, Terms};
@@ -29,8 +30,6 @@ pub struct Findings {
     pub lasting_tokens: Vec<(String, Uuid)>,
     /// A restore deletes them unless the cluster file is that of the backup.
     pub has_signing_keys: bool,
-    /// The cluster file is that of the backup, but from before or after a rotation of its secret.
-    pub has_other_secret: bool,
     /// The directory has the file of a standalone node, which belongs to another store.
     pub has_unused_file: bool,
 }
@@ -47,10 +46,6 @@ impl Findings {
             known.is_some_and(|it| it.terms.contains_key(&id) || it.enrolments.contains_key(&id))
         };
         let users = accounts.users(now).filter(|user| !user.disabled && is_edge(user.id));
-        let keys = ClusterKeys::of(&file);
-        let is_locked =
-            |(_, key): (_, &SigningKey)| key.sealed.is_some() && !keys.can_sign_with(key);
-        let has_other_secret = accounts.signing_keys(now).any(is_locked);
         let standalone = data_dir.join(STANDALONE_CLUSTER_FILE);
         let is_same = |other: ClusterFile| other.cluster() == file.cluster();
         let lasting = accounts.lasting_tokens(now);
@@ -62,7 +57,6 @@ impl Findings {
             edges: users.map(|user| user.name.to_string()).collect(),
             own_edge: edges.own().map(|own| own.state.status.name),
             has_signing_keys: !signing_keys(&store)?.is_empty(),
-            has_other_secret,
             has_unused_file: standalone.exists()
                 && !ClusterFile::load(&standalone).is_ok_and(is_same),
         })
@@ -71,11 +65,38 @@ impl Findings {
 
 /// Whether a cluster file belongs to a store. That of a standalone node does not name its cluster, but has the first signing
 /// key of its file, even after that was revoked.
-pub(super) fn is_own(store: &dyn Read, file: &ClusterFile) -> Result<bool, StoreError> {
-    Ok(match local::backup::inspect(store)?.identity.cluster {
+pub(super) fn is_own(
+    store: &dyn Read,
+    manifest: &Manifest,
+    file: &ClusterFile,
+) -> Result<bool, StoreError> {
+    Ok(match manifest.cluster {
         Some(cluster) => cluster == file.cluster(),
         None => signing_keys(store)?.iter().any(|id| id == file.signing_key().id()),
     })
+}
+
+/// Refuses a file of the store's cluster that does not have its last secrets. An old secret may have leaked, and cannot
+/// decrypt the later signing keys. A store that is to `revoke_tokens` needs none of these keys.
+pub(super) fn check_secrets(
+    store: &dyn Read,
+    file: &ClusterFile,
+    endings: &Endings,
+    revoke_tokens: bool,
+) -> Result<(), RestoreError> {
+    let mut is_current = false;
+    for fingerprint in file.fingerprints() {
+        match endings.is_dropped(&fingerprint) {
+            Some(true) => return Err(RestoreError::DroppedSecret { fingerprint }),
+            known => is_current |= known.is_some(),
+        }
+    }
+    // Older keys may have been out of reach since an earlier restore.
+    let accounts = auth::stored_directory(store, UnixMillis(0))?;
+    let keys = accounts.signing_keys(UnixMillis(0)).map(|(_, key)| key);
+    let newest = keys.filter(|key| key.sealed.is_some()).max_by_key(|key| key.created_at);
+    let can_sign = newest.is_none_or(|key| ClusterKeys::of(file).can_sign_with(key));
+    if is_current || can_sign || revoke_tokens { Ok(()) } else { Err(RestoreError::OtherSecret) }
 }
 
 fn signing_keys(store: &dyn Read) -> Result<Vec<String>, StoreError> {

@@ -20,6 +20,20 @@ use super::{BackupName, Manifest, ManifestError, encryption};
 const NO_MANIFEST: &str = "it has no manifest";
 const NO_DATA: &str = "its data is missing";
 
+/// The number of a node's backups that stay whatever their age, so that a backup of a mistake replaces no good one.
+pub(super) const KEPT_BACKUPS: usize = 7;
+
+/// Which backups of a node stay.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Retention<'a> {
+    /// This many of the newest intact ones stay.
+    pub(super) count: usize,
+    /// So do all from this time on.
+    pub(super) since: UnixMillis,
+    /// These are deleted nevertheless, to leave room for the store.
+    pub(super) surplus: &'a [BackupName],
+}
+
 /// A backup in a storage.
 #[derive(Debug)]
 pub struct Found {
@@ -169,7 +183,7 @@ pub(super) fn remove_interrupted(
     storage.remove_unfinished(&BackupName::prefix(node))
 }
 
-/// Deletes the backups of a node that are older than both `retention` and `kept`, once `kept` was read back intact.
+/// Deletes the backups of a node that precede `kept` and are beyond `retention`, once `kept` was read back intact.
 ///
 /// The caller names that backup because dates cannot tell which one was made last: a clock may have been wrong.
 /// If it is `encrypted`, it is compared with that digest.
@@ -179,15 +193,10 @@ pub(super) fn prune(
     storage: &dyn BackupStorage,
     (node, kept): (NodeId, &BackupName),
     encrypted: Option<&FileDigest>,
-    retention: Duration,
-    now: UnixMillis,
+    retention: Retention<'_>,
     stop: &CancellationToken,
 ) -> Result<Vec<BackupName>, CatalogError> {
-    // Names of one node sort by time.
-    let oldest = BackupName::new(node, now.before(retention)).min(kept.clone());
-    let names =
-        storage.list()?.into_iter().filter_map(|stored| BackupName::of_manifest(&stored.file));
-    let old: BTreeSet<_> = names.filter(|name| name.is_of(node) && *name < oldest).collect();
+    let old = expired(storage, (node, kept), retention)?;
     if !old.is_empty() {
         let manifest = read_manifest(storage, kept)?;
         let open = |file: String| storage.open(&file).map(|data| UntilStopped(data, stop));
@@ -200,7 +209,34 @@ pub(super) fn prune(
     for name in &old {
         delete(storage, name)?;
     }
-    Ok(old.into_iter().collect())
+    Ok(old)
+}
+
+/// The backups that [`prune`] deletes, oldest first.
+fn expired(
+    storage: &dyn BackupStorage,
+    (node, kept): (NodeId, &BackupName),
+    retention: Retention<'_>,
+) -> Result<Vec<BackupName>, BackupStorageError> {
+    let listed = storage.list()?;
+    let names = listed.iter().filter_map(|stored| BackupName::of_manifest(&stored.file));
+    // Names of one node sort by time.
+    let mut earlier: BTreeSet<_> = names.filter(|name| name.is_of(node) && name < kept).collect();
+    let is_intact = |name: &BackupName| {
+        let files = name.files();
+        let own = listed.iter().filter(|stored| files.contains(&stored.file)).cloned().collect();
+        find_among(storage, own).iter().any(|found| found.manifest.is_ok())
+    };
+    let mut intact = 1;
+    while intact < retention.count
+        && let Some(newest) = earlier.pop_last()
+    {
+        intact += usize::from(is_intact(&newest));
+    }
+    let oldest = BackupName::new(node, retention.since);
+    earlier.retain(|name| *name < oldest);
+    earlier.extend(retention.surplus.iter().filter(|name| *name != kept).cloned());
+    Ok(earlier.into_iter().collect())
 }
 
 struct UntilStopped<'a, R>(R, &'a CancellationToken);

@@ -44,6 +44,8 @@ pub(super) struct CreateOptions<'a> {
     /// The public keys that it is encrypted for, if any.
     pub(super) recipients: &'a [String],
     pub(super) at: UnixMillis,
+    /// The most bytes that the archive may have.
+    pub(super) room: u64,
     pub(super) stop: &'a CancellationToken,
     pub(super) progress: &'a Progress,
 }
@@ -89,6 +91,7 @@ pub fn create_in(
         // It stays beside the plain store, and the node must be able to merge it without a key.
         recipients: &[],
         at: now,
+        room: u64::MAX,
         stop: &CancellationToken::new(),
         progress: &Progress::default(),
     })?;
@@ -153,6 +156,7 @@ impl CreateOptions<'_> {
         let (mut packed, is_plain) = (None, self.recipients.is_empty());
         let store = RocksStore::directory(&copy.path);
         let mut pack = |out: &mut dyn io::Write| {
+            let out: &mut dyn io::Write = &mut Limited { out, written: 0, room: self.room };
             packed = Some(if is_plain {
                 (archive::pack(&store, out, self.progress)?, None)
             } else {
@@ -165,6 +169,31 @@ impl CreateOptions<'_> {
         let file = if is_plain { self.name.archive() } else { self.name.encrypted_archive() };
         self.storage.write(&file, self.stop, &mut pack)?;
         packed.ok_or_else(|| StoreError::Failed("nothing was packed".into()).into())
+    }
+}
+
+/// Fails once a daily backup has used up its room.
+struct Limited<'a> {
+    out: &'a mut dyn io::Write,
+    written: u64,
+    room: u64,
+}
+
+impl io::Write for Limited<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.written.saturating_add(bytes.len() as u64) > self.room {
+            let reason = format!(
+                "a daily backup may take {} MiB of the store's disk, and this one is larger; enlarge the disk, or set \
+                 `backup_target` to another one or to S3",
+                self.room >> 20
+            );
+            return Err(io::Error::new(io::ErrorKind::StorageFull, reason));
+        }
+        self.out.write(bytes).inspect(|count| self.written += *count as u64)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.out.flush()
     }
 }
 

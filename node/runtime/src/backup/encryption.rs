@@ -121,6 +121,10 @@ impl BackupSource for Decrypted {
             BackupStorageError::failed(self, format!("decrypt {} in", self.file), error)
         })
     }
+
+    fn place(&self) -> &dyn BackupStorage {
+        &*self.storage
+    }
 }
 
 impl fmt::Display for Decrypted {

@@ -11,7 +11,7 @@ use kvs_storage::store::{OpenError, RocksStore, StoreError};
 use thiserror::Error;
 
 use super::create::Content;
-use super::storage::{BackupSource, BackupStorageError};
+use super::storage::{BackupSource, BackupStorage, BackupStorageError};
 use super::{BackupName, DamageError, archive, private_folder};
 
 /// The source of this one backup.
@@ -75,6 +75,10 @@ impl BackupSource for LooseArchive {
             return Ok(Box::new(io::Cursor::new(self.manifest.clone())));
         }
         self.storage.open(&self.file)
+    }
+
+    fn place(&self) -> &dyn BackupStorage {
+        self.storage.place()
     }
 }
 

@@ -40,20 +40,26 @@ impl Plan {
         }
     }
 
-    /// Deletes backups older than `backup_retention`. Fails only if the new backup turns out to be damaged.
+    /// Deletes backups older than `backup_retention`, except for the newest, and the `surplus` of daily ones.
+    /// Fails only if the new backup turns out to be damaged.
     pub(super) fn delete_old(
         &self,
         database: &Database,
         new: &BackupName,
         made: &create::Made,
+        surplus: &[BackupName],
     ) -> Result<(), CreateError> {
         let (kept, stop) = ((database.identity().node, new), database.lifecycle().ending_tasks());
-        let retention = self.settings.backup_retention.into();
-        let now = database.safe_time();
-        match catalog::prune(&*self.storage, kept, made.encrypted.as_ref(), retention, now, stop) {
+        let since = database.safe_time().before(self.settings.backup_retention.into());
+        let retention = catalog::Retention { count: catalog::KEPT_BACKUPS, since, surplus };
+        match catalog::prune(&*self.storage, kept, made.encrypted.as_ref(), retention, stop) {
             Ok(old) => {
                 for name in old {
-                    tracing::info!(backup = %name, "a backup is older than backup_retention: deleted");
+                    if surplus.contains(&name) {
+                        tracing::info!(backup = %name, "a daily backup takes too much of the disk: deleted");
+                    } else {
+                        tracing::info!(backup = %name, "a backup is older than backup_retention: deleted");
+                    }
                 }
             }
             Err(CatalogError::BackupStorage(error)) => {

@@ -25,7 +25,9 @@ use super::access;
 use super::archive::{self, Progress};
 use super::catalog::{self, CatalogError};
 use super::create::remove;
-use super::storage::BackupSource;
+use super::ended::Recorded;
+use super::ended::replay::{Replayed, replay};
+use super::storage::{self, BackupSource, BackupStorageError, Folder};
 use super::{BackupName, Manifest};
 use crate::cluster::STANDALONE_CLUSTER_FILE;
 
@@ -68,6 +70,7 @@ pub struct Restored {
     pub new_cluster: bool,
     /// Number of records, with the node's own one as a member.
     pub records: u64,
+    pub replayed: Replayed,
 }
 
 /// Why a backup was not restored. The data directory has no data that a node would use.
@@ -104,6 +107,24 @@ pub enum RestoreError {
         path = .path.display()
     )]
     OtherFile { path: PathBuf, found: Uuid, wanted: Uuid },
+    #[error(
+        "the cluster file is from before a rotation: it has the secret {fingerprint}, which the cluster has dropped; give \
+         the current file, or none to make a new cluster, whose clients all need new tokens"
+    )]
+    DroppedSecret { fingerprint: String },
+    #[error(
+        "the cluster file is from before or after a rotation, and cannot decrypt the key that signs the backup's tokens; \
+         give the file that the cluster had at the time of the backup; if yours is newer, add --revoke-tokens instead, \
+         after which all clients need new tokens"
+    )]
+    OtherSecret,
+    #[error("cannot read which access was ended after the backup")]
+    Record(#[source] BackupStorageError),
+    #[error(
+        "{file} in {place} is damaged, so it is unknown which access was ended after the backup; to restore without that \
+         record, move it away, or copy the backup to another folder"
+    )]
+    DamagedRecord { place: String, file: String },
     #[error(transparent)]
     ClusterFile(#[from] FileError),
     #[error("the backup takes {needed} bytes, and {dir} has room for {free}", dir = .dir.display())]
@@ -243,7 +264,8 @@ impl RestoreOptions<'_> {
     fn inspect(&self, manifest: Manifest) -> Result<Restored, RestoreError> {
         let _lock = DataLock::take(self.data_dir)?;
         let path = self.data_dir.join(CLUSTER_FILE);
-        let found = ClusterFile::load(&path)?.cluster();
+        let file = ClusterFile::load(&path)?;
+        let found = file.cluster();
         if let Some(given) = self.cluster.as_ref().filter(|given| given.cluster() != found) {
             return Err(RestoreError::OtherFile { path, found, wanted: given.cluster() });
         }
@@ -251,12 +273,45 @@ impl RestoreOptions<'_> {
         if self.revoke_tokens {
             local::backup::set_must_revoke_tokens(&store, true)?;
         }
+        // A person may have fetched the record of ended access since.
+        let keeps_access = access::is_own(&store, &manifest, &file)?;
+        let replayed = self.end_access((&store, self.data_dir), &manifest, &file, keeps_access)?;
         let identity = local::backup::inspect(&store)?.identity;
         let records = digest::of_index(&store, &identity.digest_key)?.count.into();
         // Only a file that the restore has created may be shared.
         let new_cluster = local::cluster::may_share_file(&store)?;
         remove(&self.data_dir.join(RESTORING)).map_err(failed(self.data_dir))?;
-        Ok(Restored { manifest, node: identity.node, cluster: found, new_cluster, records })
+        Ok(Restored {
+            manifest,
+            node: identity.node,
+            cluster: found,
+            new_cluster,
+            records,
+            replayed,
+        })
+    }
+
+    /// Repeats what was ended after the backup, and refuses a cluster file that was ended itself. The records are beside
+    /// the backup, or in the folder that the node had for backups.
+    fn end_access(
+        &self,
+        (store, path): (&RocksStore, &Path),
+        manifest: &Manifest,
+        file: &ClusterFile,
+        keeps_access: bool,
+    ) -> Result<Replayed, RestoreError> {
+        let key = local::backup::inspect(store)?.identity.digest_key;
+        let cluster = manifest.cluster.or(keeps_access.then(|| file.cluster()));
+        let own_folder = Folder::new(&self.data_dir.join(storage::DEFAULT), 0);
+        let mut recorded = Recorded::default();
+        for place in [self.storage.place(), own_folder.place()] {
+            recorded.read(place, (&key, NodeId::new(manifest.node)), cluster)?;
+        }
+        let replayed = replay((store, path), &recorded, keeps_access, self.now)?;
+        if keeps_access {
+            access::check_secrets(store, file, &recorded.endings, self.revoke_tokens)?;
+        }
+        Ok(replayed)
     }
 
     /// The cluster file that the new node must have. The manifest shows most wrong ones before anything is unpacked.
@@ -320,12 +375,16 @@ impl<'a> Staging<'a> {
 
     /// The file of a standalone node in the data directory. It may be left from any earlier store, so it counts only if it
     /// belongs to the backup.
-    fn standalone_file(&self, store: &RocksStore) -> Result<Option<ClusterFile>, RestoreError> {
+    fn standalone_file(
+        &self,
+        store: &RocksStore,
+        manifest: &Manifest,
+    ) -> Result<Option<ClusterFile>, RestoreError> {
         let path = self.dir.join(STANDALONE_CLUSTER_FILE);
         let Some(file) = path.exists().then(|| ClusterFile::load(&path)).transpose()? else {
             return Ok(None);
         };
-        Ok(access::is_own(store, &file)?.then_some(file))
+        Ok(access::is_own(store, manifest, &file)?.then_some(file))
     }
 
     /// Compares the store with the manifest, and turns it into that of a new node.
@@ -347,7 +406,7 @@ impl<'a> Staging<'a> {
                 records: manifest.records,
             });
         }
-        let kept = if given.is_some() { given } else { self.standalone_file(&store)? };
+        let kept = if given.is_some() { given } else { self.standalone_file(&store, &manifest)? };
         let new_cluster = kept.is_none();
         let file = kept
             .unwrap_or_else(|| ClusterFile::new(rand::random(), rand::random(), rand::random()));
@@ -355,18 +414,19 @@ impl<'a> Staging<'a> {
         // The log belongs to the node that made the backup.
         audit_log::retire(&store, &self.path, Some(node))?;
         // A standalone node's backup can start a cluster with any file, such as one that the operator has made.
-        let keeps_access = !new_cluster && access::is_own(&store, &file)?;
+        let keeps_access = !new_cluster && access::is_own(&store, &manifest, &file)?;
         if keeps_access {
             access::keep_credentials(&store, cluster)?;
         }
         local::backup::convert_to_new_node(&store, cluster, new_cluster, options.now)?;
+        let replayed = options.end_access((&store, &self.path), &manifest, &file, keeps_access)?;
         if !keeps_access {
             access::lock_out_edges(&store, &self.path, options.now)?;
         }
         local::backup::set_must_revoke_tokens(&store, options.revoke_tokens)?;
         let node = add_member(&store, &self.path, options.node_name, options.now)?;
         let records = digest::of_index(&store, &key)?.count.into();
-        Ok((Restored { manifest, node, cluster, new_cluster, records }, file))
+        Ok((Restored { manifest, node, cluster, new_cluster, records, replayed }, file))
     }
 
     /// Moves the store to its place. The cluster file is moved last, since a node does not start without it.

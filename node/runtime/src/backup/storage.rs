@@ -20,7 +20,7 @@ pub use folder::Folder;
 use kvs_system::config::AwsVariables;
 
 /// The default folder, in the data directory.
-const DEFAULT: &str = "backups";
+pub(super) const DEFAULT: &str = "backups";
 
 /// Limit for a file that is read at once. A manifest has a hundred bytes for each file of the store.
 const MAX_SMALL_FILE: u64 = 64 << 20;
@@ -29,6 +29,9 @@ const MAX_SMALL_FILE: u64 = 64 << 20;
 pub trait BackupSource: fmt::Debug + fmt::Display + Send + Sync + 'static {
     /// Blocks, as does the result.
     fn open(&self, file: &str) -> Result<Box<dyn Read + Send>, BackupStorageError>;
+
+    /// The storage that has these files, and others beside them.
+    fn place(&self) -> &dyn BackupStorage;
 }
 
 /// A flat collection of files. All methods block.
@@ -89,13 +92,17 @@ pub fn of_settings(
     settings: &Settings,
     runtime: Handle,
 ) -> Result<Arc<dyn BackupStorage>, BackupStorageError> {
-    let folder = || BackupTarget::Folder(settings.data_dir.join(DEFAULT));
-    let target = settings.backup_target.as_deref().map_or_else(|| Ok(folder()), str::parse)?;
+    let target = target_of(settings)?;
     let reserve = settings.disk_reserve.as_len() as u64;
     match target {
         BackupTarget::Folder(path) => Ok(Arc::new(Folder::new(&path, reserve))),
         BackupTarget::Bucket { .. } => deferred::open(target, settings, runtime),
     }
+}
+
+pub(super) fn target_of(settings: &Settings) -> Result<BackupTarget, kvs_config::TargetError> {
+    let folder = || BackupTarget::Folder(settings.data_dir.join(DEFAULT));
+    settings.backup_target.as_deref().map_or_else(|| Ok(folder()), str::parse)
 }
 
 /// The storage of a target that was given on the command line.

@@ -4,6 +4,7 @@ mod access;
 mod bucket;
 mod damage;
 mod encrypted;
+mod ended;
 mod round_trip;
 mod schedule;
 
@@ -47,6 +48,7 @@ impl Home {
         Settings {
             data_dir: self.path(data),
             backup_target: Some(self.path("backups").to_str().unwrap().to_owned()),
+            backup_schedule: Some("never".to_owned()),
             port: 0,
             digest_leaves: 65_536,
             clustering_enabled: false,
@@ -69,11 +71,12 @@ impl Home {
         Folder::new(&self.path("backups"), 0)
     }
 
-    /// Names of the files in the folder of backups.
+    /// Names of the files in the folder of backups, without the records of ended access.
     fn files(&self) -> Vec<String> {
         let entries = std::fs::read_dir(self.path("backups")).into_iter().flatten();
         let mut names: Vec<String> =
             entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
+        names.retain(|name| !name.contains("ended-"));
         names.sort();
         names
     }

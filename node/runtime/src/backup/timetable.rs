@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
-use kvs_config::Schedule;
+use kvs_config::BackupSchedule;
 use kvs_core::UnixMillis;
+
+use super::daily::DAY;
 
 /// The pause before a failed backup is repeated. It doubles with each failure.
 const FIRST_PAUSE: Duration = Duration::from_mins(1);
@@ -12,7 +14,9 @@ const OVERDUE_AFTER: Duration = Duration::from_hours(1);
 
 #[derive(Debug, Default)]
 pub(super) struct Timetable {
-    pub(super) schedule: Option<Schedule>,
+    schedule: BackupSchedule,
+    /// The time at which the timetable was last consulted.
+    now: Option<UnixMillis>,
     /// Scheduled times up to this one need no backup. `None` until it is known.
     covered: Option<UnixMillis>,
     /// The uptime at which the next backup became due.
@@ -24,20 +28,39 @@ pub(super) struct Timetable {
 }
 
 impl Timetable {
-    /// Begins after the node's last backup, or else its first start. A time in the future proves nothing.
+    pub(super) const fn schedule(&self) -> &BackupSchedule {
+        &self.schedule
+    }
+
+    /// Times that are set for the first time were not missed.
+    pub(super) fn set_schedule(&mut self, schedule: BackupSchedule) {
+        if self.schedule == BackupSchedule::Daily && schedule != self.schedule {
+            self.covered = self.now;
+        }
+        self.schedule = schedule;
+    }
+
+    /// Begins after the node's last backup, or else its first start. A time in the future proves nothing, but it does not
+    /// show that a day has passed either.
     pub(super) fn resume(&mut self, last: UnixMillis, now: UnixMillis) {
-        self.covered = Some(if last <= now { last } else { UnixMillis(0) });
+        let is_doubted = last > now && self.schedule != BackupSchedule::Daily;
+        self.covered = Some(if is_doubted { UnixMillis(0) } else { last.min(now) });
+        self.now = Some(now);
     }
 
     /// The next scheduled time, in Unix milliseconds.
     pub(super) fn next(&self) -> Option<u64> {
-        self.schedule.as_ref()?.next_after(self.covered?.0)
+        match &self.schedule {
+            BackupSchedule::Daily => Some(self.covered?.after(DAY).0),
+            BackupSchedule::Never => None,
+            BackupSchedule::At(times) => times.next_after(self.covered?.0),
+        }
     }
 
     /// Returns whether a backup is due. One backup makes up for all missed times.
     pub(super) fn advance(&mut self, now: UnixMillis, uptime: Duration) -> bool {
-        if self.schedule.is_none() {
-            // A new schedule has no missed times.
+        self.now = Some(now);
+        if self.schedule == BackupSchedule::Never {
             self.began(now);
         }
         // If the clock was set back, the next backup must not be delayed.
@@ -82,7 +105,8 @@ mod tests {
 
     /// Daily at midnight, on the tenth day.
     fn resumed(last: u64) -> Timetable {
-        let mut table = Timetable { schedule: "0 0 * * *".parse().ok(), ..Timetable::default() };
+        let mut table = Timetable::default();
+        table.set_schedule("0 0 * * *".parse().unwrap());
         table.resume(at(last), at(10 * DAY));
         table
     }
@@ -94,6 +118,16 @@ mod tests {
         table.began(at(50 * DAY));
         assert!(!table.advance(at(11 * DAY - 1), Duration::from_mins(1)));
         assert!(table.advance(at(11 * DAY), Duration::from_mins(2)));
+    }
+
+    #[test]
+    fn a_daily_backup_is_due_a_day_after_the_last_and_new_times_were_not_missed() {
+        let mut table = Timetable::default();
+        table.resume(at(50 * DAY), at(10 * DAY));
+        assert!(!table.advance(at(11 * DAY - 1), Duration::ZERO));
+        assert!(table.advance(at(11 * DAY), Duration::ZERO));
+        table.set_schedule("0 * * * *".parse().unwrap());
+        assert_eq!(table.next(), Some(at(11 * DAY + 60).0));
     }
 
     #[test]

@@ -98,6 +98,7 @@ impl Opened {
         let access_changes = Arc::new(AccessChanges::load(&*store)?);
         let (pools, quotas) = (Pools::new(&settings), Arc::new(Quotas::load(&*store)?));
         let schemas = Arc::new(Schemas::load(&*store)?);
+        let endings = Arc::new(super::KnownEndings::default());
         rebuild(&store, &digest, &state)?;
         let (writer, thread) = writer::start(WriterParts {
             store: store.clone(),
@@ -105,6 +106,7 @@ impl Opened {
             tail: tail.clone(),
             observers: vec![
                 metadata.clone(),
+                endings.clone(),
                 authenticator.clone(),
                 schemas.clone(),
                 edges.clone(),
@@ -144,6 +146,7 @@ impl Opened {
             key_lists: KeyLists::default(),
             schemas,
             edges,
+            endings,
             deployments,
             roll_calls,
             access_changes,

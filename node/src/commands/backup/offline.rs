@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use kvs_cli::{CommandResult, Failure, format, output, terminal};
 use kvs_client::ClusterFile;
+use kvs_core::UnixMillis;
 use kvs_core::causes::with_root_cause;
 use kvs_runtime::backup::{self, Findings, Progress, RestoreError, RestoreOptions, Restored};
 use kvs_system::time::{Clock as _, SystemClock};
@@ -42,7 +43,8 @@ pub(super) struct Verify {
 /// No node has to be running. The new node is the first member of its cluster, so start it before the others. They then
 /// join with empty data directories, `seed_nodes` and the same cluster file, and copy the data.
 ///
-/// The command reports which access rights and settings it has restored. Without the cluster file, all tokens, edge
+/// Access that was ended after the backup stays ended, and erased values stay erased. The nodes record both in the files
+/// `ended-*` beside their backups, so copy those along with a backup. Without the cluster file, all tokens, edge
 /// invitations and enrolment files are invalid.
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -67,8 +69,7 @@ pub(super) struct Restore {
     #[arg(long, value_name = "FILE")]
     cluster: Option<PathBuf>,
 
-    /// Revoke all tokens before the node serves requests, since tokens that were revoked after the backup would be
-    /// valid again
+    /// Revoke all tokens before the node serves requests, for a backup that has no record of ended access beside it
     #[arg(long)]
     revoke_tokens: bool,
 
@@ -141,6 +142,8 @@ impl Restore {
             is_new_cluster: restored.new_cluster || is_standalone && !findings.has_signing_keys,
             revokes_tokens: self.revoke_tokens,
             findings,
+            replayed: &restored.replayed,
+            created: UnixMillis(restored.manifest.created),
         };
         if self.json {
             return print_json(&restored, &report.lines());

@@ -1,23 +1,25 @@
 //! Which access and which settings a restore has brought back, and which not.
 
 use std::path::Path;
+use std::time::Duration;
 
-use kvs_runtime::backup::Findings;
+use kvs_cli::format;
+use kvs_core::UnixMillis;
+use kvs_runtime::backup::{Findings, Replayed};
 use kvs_runtime::cluster::STANDALONE_CLUSTER_FILE;
 use kvs_runtime::node::edge::load_invitation;
 
-/// More names of edges are only counted.
+/// More names are only counted.
 const MAX_NAMES: usize = 10;
+/// The time of an archive without a manifest is an estimate, which may be a little later than its record.
+const TOLERANCE: Duration = Duration::from_mins(1);
 
-const RESTORED: &str = "Users, groups, scopes, modes, quotas, schemas, retention rules, deployments and the prefixes of \
-    edges are as they were in the backup. So are all values, even those that were erased since.";
 const NOT_RESTORED: &str = "The configuration file, the files that it names, read-only mode, and the other members and \
     sites are not in a backup. Check the node's settings, such as those for authentication, TLS and backups.";
-const USERS: &str = "Users that were disabled or deleted since the backup are back, and so are scopes that were removed. \
-    Users with a certificate or an external identity can log in. End that access again.";
-const OTHER_SECRET: &str = "The cluster file lacks the secret that the cluster had at the time of the backup, so it cannot \
-    use its later signing keys. If the file is older than the backup, replace it with the current one, since its secret \
-    was dropped. Otherwise, run `kvs token rotate-key` once the node is ready.";
+const UNRECORDED: &str = "The backup has no current record of ended access beside it. Users that were disabled or deleted \
+    since the backup are back, and so are removed scopes, wider modes and erased values. Copy the files `ended-*` from \
+    the `backup_target` to the backup, and repeat this command before you start the node. If they are lost, end that \
+    access again.";
 
 pub(super) struct Report<'a> {
     pub(super) data_dir: &'a Path,
@@ -25,16 +27,40 @@ pub(super) struct Report<'a> {
     pub(super) is_new_cluster: bool,
     pub(super) revokes_tokens: bool,
     pub(super) findings: Findings,
+    pub(super) replayed: &'a Replayed,
+    /// The time of the backup.
+    pub(super) created: UnixMillis,
 }
 
 impl Report<'_> {
     pub(super) fn lines(&self) -> Vec<String> {
-        let always =
-            [RESTORED.to_owned(), NOT_RESTORED.to_owned(), USERS.to_owned(), self.tokens()];
-        let other_secret = self.findings.has_other_secret.then(|| OTHER_SECRET.to_owned());
-        let others = [self.edges(), self.own_invitation(), self.unused_file(), other_secret];
-        let lines = always.into_iter().chain(self.lasting_tokens());
-        lines.chain(others.into_iter().flatten()).collect()
+        let Replayed { narrowed, erased, .. } = self.replayed;
+        let access = self.recorded().map_or(UNRECORDED.to_owned(), |at| {
+            format!(
+                "Access that was ended after the backup stays ended, and erased values stay erased. The record of \
+                 that was last written at {}. Users, scopes and prefixes that were added since the backup are missing.",
+                format::utc(at.0)
+            )
+        });
+        let narrowed = names(narrowed)
+            .map(|names| format!("These are deleted, or allow less than in the backup: {names}."));
+        let erased = names(erased).map(|names| {
+            format!("These keys are absent, since their values in the backup were erased: {names}. Set them again.")
+        });
+        let about_access =
+            [Some(access), narrowed, erased, Some(self.tokens()), self.lasting_tokens()];
+        let others = [
+            self.edges(),
+            Some(NOT_RESTORED.to_owned()),
+            self.own_invitation(),
+            self.unused_file(),
+        ];
+        about_access.into_iter().chain(others).flatten().collect()
+    }
+
+    /// The time of the record, unless it ends before the backup, as after a return to a release that keeps none.
+    fn recorded(&self) -> Option<UnixMillis> {
+        self.replayed.recorded.filter(|at| at.after(TOLERANCE) >= self.created)
     }
 
     /// A list for people, with a line for each sentence.
@@ -46,7 +72,8 @@ impl Report<'_> {
     fn lasting_tokens(&self) -> Option<String> {
         let all = &self.findings.lasting_tokens;
         let named: Vec<_> = all.iter().map(|(user, id)| format!("{id} of {user}")).collect();
-        (!all.is_empty() && !self.revokes_tokens && !self.is_new_cluster).then(|| {
+        let may_be_back = self.recorded().is_none() && !self.revokes_tokens && !self.is_new_cluster;
+        (!all.is_empty() && may_be_back).then(|| {
             format!(
                 "These tokens never expire: {}. If you keep the tokens, repeat `kvs token revoke` for each one that you \
                  had revoked since the backup. Use --user for any that were created after it.",
@@ -65,6 +92,8 @@ impl Report<'_> {
             "Without the cluster file or accounts.kvs that belongs to the backup, all earlier tokens are invalid. \
              Once the node is ready, create the first one with `kvs token create --root --local CONFIG`."
                 .to_owned()
+        } else if self.recorded().is_some() {
+            "All other tokens stay valid, also those that were created after the backup for its users.".to_owned()
         } else {
             "Existing tokens stay valid, even those that were revoked since the backup. So do the unlisted ones that \
              were created after it with one of its signing keys. To end them, run `kvs token rotate-key --revoke-old` \
@@ -75,21 +104,18 @@ impl Report<'_> {
     }
 
     fn edges(&self) -> Option<String> {
-        let all = &self.findings.edges;
-        let mut names = all.get(..MAX_NAMES).unwrap_or(all).join(", ");
-        if all.len() > MAX_NAMES {
-            names = format!("{names} and {} more", all.len() - MAX_NAMES);
-        }
+        let names = names(&self.findings.edges)?;
         let consequence = if self.is_new_cluster {
             "are locked out, since their invitations and files are invalid. Delete the users of those that you had \
              locked out since the backup. For the others, run `kvs edge invite NAME` or `kvs edge enrolment create`."
+        } else if self.recorded().is_some() {
+            return None;
         } else {
             "can log in, even if they were locked out since the backup and all tokens are revoked. Disable or delete \
              those again before devices can reach the node. Revoking all tokens locks out only the edges that were \
              invited after the backup, and those that `kvs edge list --release 0.2` shows."
         };
-        (!all.is_empty())
-            .then(|| format!("The edges and enrolments of the backup ({names}) {consequence}"))
+        Some(format!("The edges and enrolments of the backup ({names}) {consequence}"))
     }
 
     /// The invitation that `kvs edge join` has left in the directory must be that of the restored edge.
@@ -127,6 +153,16 @@ impl Report<'_> {
     }
 }
 
+/// Nothing for an empty list.
+fn names(all: &[String]) -> Option<String> {
+    match all.split_at_checked(MAX_NAMES) {
+        Some((named, more @ [_, ..])) => {
+            Some(format!("{} and {} more", named.join(", "), more.len()))
+        }
+        _ => (!all.is_empty()).then(|| all.join(", ")),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -138,44 +174,55 @@ mod tests {
             own_edge: None,
             lasting_tokens: Vec::new(),
             has_signing_keys: true,
-            has_other_secret: false,
             has_unused_file: false,
         }
     }
 
-    fn text(data_dir: &Path, is_new_cluster: bool, findings: Findings) -> String {
-        Report { data_dir, is_new_cluster, revokes_tokens: false, findings }.lines().join("\n")
+    const CREATED: UnixMillis = UnixMillis(1_000_000);
+
+    fn report(is_new_cluster: bool, findings: Findings, replayed: &Replayed) -> Report<'_> {
+        let (data_dir, created) = (Path::new("absent"), CREATED);
+        Report { data_dir, is_new_cluster, revokes_tokens: false, findings, replayed, created }
+    }
+
+    fn text(is_new_cluster: bool, findings: Findings) -> String {
+        report(is_new_cluster, findings, &Replayed::default()).lines().join("\n")
     }
 
     #[test]
     fn edges_are_named_with_their_access_and_a_fleet_is_counted() {
-        let (dir, edges) = (Path::new("absent"), || (1..=12).map(|at| format!("e{at}")).collect());
-        assert!(!text(dir, true, findings()).contains("enrolments"));
-        let apart = text(dir, true, Findings { edges: edges(), ..findings() });
+        let edges = || (1..=12).map(|at| format!("e{at}")).collect();
+        assert!(!text(true, findings()).contains("enrolments"));
+        let apart = text(true, Findings { edges: edges(), ..findings() });
         assert!(apart.contains("e9, e10 and 2 more) are locked out"), "{apart}");
-        let same = text(dir, false, Findings { edges: edges(), ..findings() });
+        let same = text(false, Findings { edges: edges(), ..findings() });
         assert!(same.contains("2 more) can log in"), "{same}");
     }
 
     #[test]
-    fn lasting_tokens_are_named_only_if_they_are_valid() {
-        let lasting_tokens = || vec![("till".to_owned(), uuid::Uuid::nil())];
-        for (is_new_cluster, revokes_tokens) in [(false, false), (true, false), (false, true)] {
-            let findings = Findings { lasting_tokens: lasting_tokens(), ..findings() };
-            let data_dir = Path::new("absent");
-            let lines = Report { data_dir, is_new_cluster, revokes_tokens, findings }.lines();
-            let is_named = lines.iter().any(|line| line.contains("0000 of till"));
-            assert_eq!(is_named, !is_new_cluster && !revokes_tokens, "{lines:?}");
+    fn lasting_tokens_are_named_only_if_revoked_ones_may_be_back() {
+        for (is_new_cluster, revokes_tokens, recorded, is_named) in [
+            (false, false, None, true),
+            (false, false, Some(UnixMillis(1)), true),
+            (false, false, Some(CREATED), false),
+            (true, false, None, false),
+            (false, true, None, false),
+        ] {
+            let lasting_tokens = vec![("till".to_owned(), uuid::Uuid::nil())];
+            let replayed = Replayed { recorded, ..Replayed::default() };
+            let report =
+                report(is_new_cluster, Findings { lasting_tokens, ..findings() }, &replayed);
+            let text = Report { revokes_tokens, ..report }.text();
+            assert_eq!(text.contains("0000 of till"), is_named, "{text}");
         }
     }
 
     #[test]
     fn no_line_for_people_is_longer_than_a_short_sentence() {
-        for is_new_cluster in [false, true] {
-            let findings =
-                Findings { edges: vec!["e".into()], has_other_secret: true, ..findings() };
-            let data_dir = Path::new("absent");
-            let text = Report { data_dir, is_new_cluster, revokes_tokens: false, findings }.text();
+        for (is_new_cluster, recorded) in [(false, None), (true, Some(CREATED))] {
+            let findings = Findings { edges: vec!["e".into()], ..findings() };
+            let replayed = Replayed { recorded, ..Replayed::default() };
+            let text = report(is_new_cluster, findings, &replayed).text();
             assert!(text.lines().all(|line| line.split_whitespace().count() <= 30), "{text}");
         }
     }
@@ -183,6 +230,6 @@ mod tests {
     #[test]
     fn an_edge_learns_that_its_invitation_is_missing() {
         let edge = Findings { own_edge: Some("shop".into()), ..findings() };
-        assert!(text(Path::new("absent"), false, edge).contains("`kvs edge invite shop`"));
+        assert!(text(false, edge).contains("`kvs edge invite shop`"));
     }
 }

@@ -1,11 +1,11 @@
 //! What an [erasure](kvs_core::erasure) would do, for a caller.
 
 use kvs_core::conflict::Conflict;
-use kvs_core::erasure::Erasure;
+use kvs_core::erasure::{Erasure, Erasures};
 use kvs_core::{BodyKind, Key, RecordId};
 
 use super::View;
-use crate::erased::{conflicts, revisions};
+use crate::erased::{conflicts, revisions, stored};
 use crate::local;
 use crate::store::StoreError;
 
@@ -37,6 +37,11 @@ impl View<'_> {
         let conflicts = self.count_conflicts(&erasure)?;
         let has_trace = newest.is_some() || versions + conflicts > 0;
         Ok(has_trace.then_some(ErasurePlan { erasure, is_expired, versions, conflicts }))
+    }
+
+    /// The erasures that are in force.
+    pub fn erasures(&self) -> Result<Erasures, StoreError> {
+        stored(self.read)
     }
 
     /// Whether this node still has values that an erasure covers.

@@ -211,6 +211,14 @@ impl<'a> PastReader<'a> {
             Source::Backup(..) => Ok(Some(newest.clone())),
         };
         let past = match past {
+            // A backup still has the values that were erased after it.
+            Ok(Some(past))
+                if record.kind == Kind::Value
+                    && matches!(self.source, Source::Backup(..))
+                    && self.erasures.covers(&record.key, &past.head()) =>
+            {
+                Err(Unknown)
+            }
             Ok(Some(past))
                 if (past.owner != newest.owner
                     || self.view.is_withdrawn(&record.key, &past)?)

@@ -315,6 +315,8 @@ pub mod local {
     pub const LIMITS_AUDIT: &[u8] = b"limits_audit";
     /// Exists from a restore that is to revoke all tokens until the node has done so.
     pub const REVOKE_TOKENS: &[u8] = b"revoke_tokens";
+    /// Which backups the node has made by itself, and what the store had at its last one.
+    pub const DAILY_BACKUPS: &[u8] = b"daily_backups";
     /// Where this node and its peers were last.
     pub const ADDRESSES: &[u8] = b"addresses";
     /// Exists from the request to delete all data until that is done.

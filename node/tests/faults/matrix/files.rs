@@ -35,6 +35,7 @@ pub(super) const KINDS: &[FileKind] = &[
     kind("cluster-state", "cluster.state*", Purpose::Dispensable),
     kind("store-state", "store.state*", Purpose::Dispensable),
     kind("root-token", "root-token*", Purpose::Dispensable),
+    kind("ended-access", "backups/ended-*.bin", Purpose::Dispensable),
     kind("lock", "kvs.lock*", Purpose::Dispensable),
     kind("git-ignore", ".gitignore*", Purpose::Blank),
     kind("store-lock", "store/LOCK*", Purpose::Blank),

@@ -137,7 +137,9 @@ impl Trial {
         if self.victim().id().await? != self.ids[self.victim] {
             return Err("its store was replaced by a new one".to_owned());
         }
-        has_backup(self.victim()).await?;
+        // A clock that has jumped ahead may have started a daily backup.
+        let victim = &*self.victim();
+        eventually(async || has_backup(victim).await).await?;
         self.deployment.until_complete().await
     }
 }

@@ -1,5 +1,6 @@
 //! Reads what this store has, so that `kvs_core::store_merge` can decide about each record of the other one.
 
+use kvs_core::erasure::Erasures;
 use kvs_core::id::NodeTag;
 use kvs_core::members::Member;
 use kvs_core::record_kind::RecordKind;
@@ -50,6 +51,7 @@ pub(super) struct Planner {
     receipt: Seen,
     /// Whether the two stores were once one.
     was_member: bool,
+    erasures: Erasures,
     purge_horizon: Timestamp,
     latest_date: UnixMillis,
     is_dry_run: bool,
@@ -74,6 +76,7 @@ impl Planner {
             was_member: record.map(|record| view.row(&record)).transpose()?.flatten().is_some(),
             batch,
             receipt: receipt.unwrap_or_default(),
+            erasures: view.erasures()?,
             purge_horizon,
             latest_date,
             is_dry_run,
@@ -119,6 +122,13 @@ impl Planner {
         let is_undated = provenance.is_none() && !was_here;
         let (step, provenance) =
             merge_again(record, (ours.as_ref(), provenance.as_ref()), version, &context);
+        // The delete of an erased value is purged long before its erasure.
+        if matches!(step.body(), Some(Body::Value(_)))
+            && self.erasures.covers(&record.key, &version.head())
+        {
+            let (record, step) = (record.clone(), MergeStep::Keep(Kept::Erased));
+            return Ok(Planned { record, step, provenance: None, may_be_purged: false });
+        }
         let withheld = match (step.body(), RecordKind::of(record)) {
             _ if step == MergeStep::Keep(Kept::Newer)
                 && is_undated

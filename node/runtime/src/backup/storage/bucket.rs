@@ -168,6 +168,10 @@ impl BackupSource for Bucket {
         let reader = StreamReader::new(stream);
         Ok(Box::new(SyncIoBridge::new_with_handle(reader, self.runtime.clone())))
     }
+
+    fn place(&self) -> &dyn BackupStorage {
+        self
+    }
 }
 
 impl BackupStorage for Bucket {

@@ -45,6 +45,10 @@ impl BackupSource for Deferred {
     fn open(&self, file: &str) -> Result<Box<dyn Read + Send>, BackupStorageError> {
         self.bucket()?.open(file)
     }
+
+    fn place(&self) -> &dyn BackupStorage {
+        self
+    }
 }
 
 impl BackupStorage for Deferred {

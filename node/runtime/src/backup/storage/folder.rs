@@ -10,6 +10,7 @@ use kvs_system::draft::{Draft, Survives};
 use tokio_util::sync::CancellationToken;
 
 use super::{BackupSource, BackupStorage, BackupStorageError, Stored, is_name};
+use crate::backup::ended;
 
 /// Unfinished files have names that begin with a dot and end with this.
 const PARTIAL: &str = ".partial";
@@ -50,7 +51,9 @@ impl Folder {
         fill: &mut dyn FnMut(&mut dyn Write) -> io::Result<()>,
     ) -> io::Result<()> {
         let draft = Draft::at(&self.path.join(format!(".{file}{PARTIAL}")), MODE)?;
-        fill(&mut LimitedFile { file: draft.file(), unchecked: CHECK_EVERY, folder: self, stop })?;
+        // Access can be ended on a full disk too, so the record of that may use a little of the reserve.
+        let unchecked = if ended::is_record(file) { 0 } else { CHECK_EVERY };
+        fill(&mut LimitedFile { file: draft.file(), unchecked, folder: self, stop })?;
         draft.publish(&self.path.join(file), Survives::New)
     }
 
@@ -105,6 +108,10 @@ impl BackupSource for Folder {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Err(absent()),
             Err(error) => Err(self.failed(format!("read {file} in"))(error)),
         }
+    }
+
+    fn place(&self) -> &dyn BackupStorage {
+        self
     }
 }
 

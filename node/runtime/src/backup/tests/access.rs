@@ -29,8 +29,7 @@ async fn the_file_of_a_standalone_node_counts_only_if_it_belongs_to_the_backup()
             assert_eq!(restored.new_cluster, is_foreign);
             assert_eq!(restored.cluster == file.cluster(), !is_foreign);
         }
-        let Findings { has_unused_file, has_other_secret, .. } = findings(dir);
-        assert_eq!((has_unused_file, has_other_secret), (is_foreign, false));
+        assert_eq!(findings(dir).has_unused_file, is_foreign);
     }
 
     assert_eq!(
@@ -42,8 +41,8 @@ async fn the_file_of_a_standalone_node_counts_only_if_it_belongs_to_the_backup()
     rotated.add_secret([4; 32]).unwrap();
     rotated.promote(1).unwrap();
     rotated.drop_secret(1).unwrap();
-    assert!(!home.restore_as(&name, "given", Some(rotated)).unwrap().new_cluster);
-    assert!(findings("given").has_other_secret);
+    let error = home.restore_as(&name, "given", Some(rotated)).unwrap_err();
+    assert!(matches!(error, RestoreError::OtherSecret), "{error}");
 }
 
 #[tokio::test]

@@ -6,6 +6,7 @@ use std::io;
 use std::path::Path;
 
 use kvs_config::BackupS3;
+use kvs_core::causes::with_causes;
 use kvs_system::config::AwsVariables;
 use tokio_util::sync::CancellationToken;
 

@@ -8,7 +8,6 @@ use super::*;
 
 fn start_for(home: &Home, key: Option<&age::pq::Identity>) -> Running {
     home.start_with(|settings| {
-        settings.backup_retention = kvs_config::Duration::hours(2);
         settings.backup_recipients = Vec::from_iter(key.map(|key| key.to_public().to_string()));
     })
 }
@@ -28,10 +27,10 @@ fn listed(home: &Home) -> Vec<Backup> {
 }
 
 #[tokio::test]
-async fn older_backups_keep_their_recipients_and_expire_on_time() {
+async fn older_backups_keep_their_recipients() {
     let (home, [lost, new]) = (Home::new(), [(); 2].map(|()| age::pq::Identity::generate()));
     let mut made = Vec::new();
-    for key in [None, Some(&lost), Some(&new), Some(&new), Some(&new)] {
+    for key in [None, Some(&lost), Some(&new)] {
         let running = start_for(&home, key);
         home.clock.advance(Duration::from_mins(50));
         let backup = back_up(&running.node).await;
@@ -42,7 +41,7 @@ async fn older_backups_keep_their_recipients_and_expire_on_time() {
                 opens(&home, old, &lost) && !opens(&home, old, &new) && opens(&home, last, &new)
             );
         }
-        assert_eq!(listed(&home), made[made.len().saturating_sub(3)..]);
+        assert_eq!(listed(&home), made);
         running.stop().await.unwrap();
     }
     assert_eq!(home.files().len(), 6);
@@ -60,9 +59,8 @@ async fn a_damaged_upload_deletes_no_older_backup() {
     let whole = std::fs::read(&file).unwrap();
     let written = manifest::FileDigest { size: new.size, blake3: blake3::hash(&whole).to_string() };
     let (kept, stop) = ((database.identity().node, &name), database.lifecycle().ending_tasks());
-    let prune = || {
-        catalog::prune(&home.storage(), kept, Some(&written), Duration::ZERO, database.now(), stop)
-    };
+    let retention = catalog::Retention { count: 1, since: database.now(), surplus: &[] };
+    let prune = || catalog::prune(&home.storage(), kept, Some(&written), retention, stop);
     for at in [0, 100, whole.len() / 2, whole.len() - 1] {
         flip(&file, at);
         assert!(prune().is_err() && !opens(&home, &new, &key), "{at}");

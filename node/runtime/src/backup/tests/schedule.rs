@@ -74,7 +74,7 @@ async fn a_new_schedule_applies_from_then_on() {
     running.node.backups().reschedule(&settings);
     let next = eventually("it is planned", || running.node.backups().status().next).await;
     assert_eq!(next, NOW + 1_000_000);
-    settings.backup_schedule = None;
+    settings.backup_schedule = Some("never".into());
     running.node.backups().reschedule(&settings);
     eventually("nothing is planned", || {
         running.node.backups().status().next.is_none().then_some(())
@@ -111,47 +111,108 @@ async fn a_reloaded_schedule_comes_with_its_target_and_recipients_or_not_at_all(
 }
 
 #[tokio::test]
-async fn old_backups_are_deleted_except_for_the_newest_intact_one() {
+async fn old_backups_are_deleted_except_for_the_newest_seven_intact_ones() {
     let home = Home::new();
     let running = home.start_with(|settings| {
         settings.backup_retention = kvs_config::Duration::hours(2);
     });
     let node = &running.node;
     let mut names = Vec::new();
-    for _ in 0..4 {
+    for _ in 0..8 {
         names.push(back_up(node).await.name);
         home.clock.advance(HOUR);
     }
-    // When the last one was made, the first was three hours old, and the second exactly two.
     assert_eq!(intact(&home), names[1..]);
+    let backup = |at: usize| BackupName::parse(&names[at]).unwrap();
+    let path = |file: String| home.path("backups").join(file);
     let foreign = BackupName::new(kvs_core::NodeId::new(Uuid::nil()), UnixMillis(NOW - 99));
-    std::fs::write(home.path("backups").join(foreign.archive()), "another node's").unwrap();
-    home.clock.advance(100 * HOUR);
+    std::fs::write(path(foreign.archive()), "another node's").unwrap();
+    std::fs::remove_file(path(backup(1).manifest())).unwrap();
     let (id, stop) = (node.database().identity().node, node.database().lifecycle().ending_tasks());
-    let prune =
-        |kept| catalog::prune(&home.storage(), (id, kept), None, HOUR, node.database().now(), stop);
-    let [third, newest] = [2, 3].map(|at| BackupName::parse(&names[at]).unwrap());
+    let prune = |kept: usize, count, since: u32| {
+        let retention =
+            catalog::Retention { count, since: UnixMillis(NOW).after(since * HOUR), surplus: &[] };
+        catalog::prune(&home.storage(), (id, &backup(kept)), None, retention, stop)
+    };
     // The newest backup is damaged, so the ones before it stay although they are old.
-    for file in [newest.archive(), newest.manifest()] {
-        flip(&home.path("backups").join(file), 300);
-        prune(&newest).unwrap_err();
-        assert_eq!(intact(&home)[..2], names[1..3]);
+    for file in [backup(7).archive(), backup(7).manifest()] {
+        flip(&path(file), 300);
+        prune(7, 1, 99).unwrap_err();
     }
-    prune(&third).unwrap();
-    assert_eq!(intact(&home), names[2..3]);
-    assert!(home.files().contains(&foreign.archive()));
+    assert_eq!(prune(6, 1, 3).unwrap(), [backup(2)], "the next one is exactly as old as allowed");
+    std::fs::write(path(backup(5).archive()), "").unwrap();
+    assert_eq!(prune(6, 2, 99).unwrap(), [backup(3)], "a damaged backup does not count");
+    let crowded = catalog::Retention { count: 7, since: UnixMillis(0), surplus: &[backup(4)] };
+    let deleted = catalog::prune(&home.storage(), (id, &backup(6)), None, crowded, stop);
+    assert_eq!(deleted.unwrap(), [backup(4)]);
+    assert!([foreign, backup(1)].iter().all(|name| path(name.archive()).exists()));
     running.stop().await.unwrap();
 }
 
 #[tokio::test]
-async fn one_backup_is_made_at_a_time() {
+async fn by_default_a_backup_is_made_on_each_day_with_a_change_and_without_another_backup() {
+    let home = Home::new();
+    let running = home.start_with(|settings| {
+        (settings.backup_schedule, settings.auth_enabled) = (None, true);
+    });
+    let node = &running.node;
+    node.database().authenticator().ready().await;
+    let made_after = async |hours: u32| {
+        let is_planned = || node.backups().status().next.filter(|at| *at > node.database().now().0);
+        eventually("a backup is planned", is_planned).await;
+        home.clock.advance(hours * HOUR);
+        eventually("the next one is planned", is_planned).await;
+        idle(node).await.made
+    };
+    assert_eq!(made_after(24).await, 0, "no client has written");
+    put(node, "a", "1").await;
+    assert_eq!([made_after(23).await, made_after(1).await, made_after(24).await], [0, 1, 1]);
+    put(node, "a", "2").await;
+    assert_eq!(made_after(24).await, 2);
+    home.clock.advance(HOUR);
+    back_up(node).await;
+    put(node, "a", "3").await;
+    assert_eq!([made_after(24).await, made_after(1).await], [3, 4]);
+    running.stop().await.unwrap();
+
+    let edge = Settings { edge_file: Some("edge.json".into()), ..Settings::default() };
+    assert_eq!(schedule_of(&edge), kvs_config::BackupSchedule::Never);
+}
+
+#[tokio::test]
+async fn a_backup_that_exceeds_its_room_fails_and_leaves_nothing() {
     let home = Home::new();
     let running = home.start();
+    let database = running.node.database();
+    let made = create::create(&create::CreateOptions {
+        store: running.node.backups().store.as_ref().unwrap(),
+        data_dir: &home.path("data"),
+        storage: &home.storage(),
+        name: &BackupName::new(database.identity().node, database.now()),
+        node_name: "node",
+        recipients: &[],
+        at: database.now(),
+        room: 100,
+        stop: database.lifecycle().ending_tasks(),
+        progress: &Progress::default(),
+    });
+    let reason = kvs_core::causes::with_causes(&made.unwrap_err());
+    assert!(reason.contains("set `backup_target`") && home.files().is_empty(), "{reason}");
+    running.stop().await.unwrap();
+}
+
+#[tokio::test]
+async fn one_backup_is_made_at_a_time_and_a_daily_one_gives_way() {
+    let home = Home::new();
+    let running = home.start();
+    running.node.backups().start(running.node.database(), true).unwrap();
+    home.clock.advance(Duration::from_secs(1));
     let name = running.node.begin_backup().unwrap();
     let busy = running.node.begin_backup().unwrap_err();
     assert!(matches!(&busy, BeginError::Busy(running) if *running == name), "{busy}");
     assert!(running.node.backups().is_making(&name));
-    assert_eq!(idle(&running.node).await.made, 1);
+    let status = idle(&running.node).await;
+    assert_eq!((status.made, status.failed, intact(&home)), (1, 0, vec![name.to_string()]));
     running.stop().await.unwrap();
 }
 
@@ -173,25 +234,10 @@ async fn the_next_backup_removes_what_a_killed_one_left() {
     std::fs::create_dir_all(home.path("data/backup.tmp/store")).unwrap();
     let made = back_up(&running.node).await;
     let files = home.files();
-    assert_eq!(files.len(), 5, "{files:?}");
-    assert!(files.iter().all(|file| !file.contains(half.as_str())), "{files:?}");
+    assert_eq!(files.len(), 7, "{files:?}");
+    assert!(!files.contains(&format!(".{}.partial", half.archive())), "{files:?}");
     assert!(files.contains(&format!("{}.manifest.json", made.name)));
     assert!(!home.path("data/backup.tmp").exists());
-    running.stop().await.unwrap();
-}
-
-#[tokio::test]
-async fn retention_keeps_an_old_archive_without_a_manifest() {
-    let home = Home::new();
-    let running = home.start();
-    let name = back_up(&running.node).await.name;
-    std::fs::remove_file(home.path(&format!("backups/{name}.manifest.json"))).unwrap();
-    home.clock.advance(Duration::from_secs(1));
-    let made_here = back_up(&running.node).await.name;
-    home.clock.advance(200 * HOUR);
-    back_up(&running.node).await;
-    let is_kept = |name| home.files().contains(&format!("{name}.tar.zst"));
-    assert!(is_kept(name) && !is_kept(made_here), "{:?}", home.files());
     running.stop().await.unwrap();
 }
 

@@ -7,7 +7,10 @@ pub(super) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
     let failure = backups.is_failing().then_some("the last backup of this node failed");
     let unusable =
         backups.has_unusable_target().then_some("this node cannot write to its `backup_target`");
-    let failed = failure.or(unusable).map(|cause| {
+    let unrecorded = backups.has_outdated_record().then_some(
+        "this node cannot record ended access beside its backups, so a restore would bring it back",
+    );
+    let failed = failure.or(unusable).or(unrecorded).map(|cause| {
         Problem::new(
             Code::BackupFailed,
             cause,
