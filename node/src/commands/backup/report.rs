@@ -45,7 +45,10 @@ impl Report<'_> {
         let narrowed = names(narrowed)
             .map(|names| format!("These are deleted, or allow less than in the backup: {names}."));
         let erased = names(erased).map(|names| {
-            format!("These keys are absent, since their values in the backup were erased: {names}. Set them again.")
+            format!("These keys are absent, since their values in the backup were erased: {names}. Edges and running \
+                 programs lose their later values as soon as they reach the node. So start it first on a port that they \
+                 do not know, with `KVS__PORT=0 kvs start CONFIG`. Set the keys with `kvs put KEY VALUE --local CONFIG`, \
+                 run `kvs stop CONFIG`, and then start it as usual.")
         });
         let about_access =
             [Some(access), narrowed, erased, Some(self.tokens()), self.lasting_tokens()];
