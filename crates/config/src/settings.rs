@@ -326,14 +326,14 @@ settings! {
         /// running node is not stopped.
         fenced: Vec<String> = Vec::new();
 
-        /// Schedule of backups, as five cron fields: minute, hour, day of the month, month, day of the week,
-        /// such as `0 3 * * *`. They are in UTC unless a time zone precedes them, as in
-        /// `CRON_TZ=Europe/Helsinki 0 3 * * *`. Missed backups are made up for once. Default: backups only on
-        /// request. Reloaded without a restart.
+        /// Schedule of backups: `daily`, which skips days without a change, `never`, or five cron fields: minute,
+        /// hour, day of the month, month, day of the week, such as `0 3 * * *`. They are in UTC unless a time zone
+        /// precedes them, as in `CRON_TZ=Europe/Helsinki 0 3 * * *`. Missed backups are made up for once. Default:
+        /// `daily`, or `never` on an edge. Reloaded without a restart.
         backup_schedule: Option<String> = None;
 
-        /// Age after which a backup of this node is deleted, if there is a newer one. Longer: more disk
-        /// space.
+        /// Age after which a backup of this node is deleted, unless it is among the newest seven. Longer: more
+        /// disk space.
         backup_retention: Duration = Duration::days(7),
             between(Duration::hours(1), Duration::MAX);
 

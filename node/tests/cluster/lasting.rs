@@ -149,6 +149,11 @@ async fn a_restore_names_the_lasting_tokens_that_it_brings_back_and_one_command_
     node.stop().await;
     let old = home.folder().join("old");
     fs::rename(home.data(), &old).unwrap();
+    // A backup that was downloaded has no record of ended access beside it.
+    let files = fs::read_dir(old.join("backups")).unwrap().map(|entry| entry.unwrap().path());
+    for record in files.filter(|file| file.extension().is_some_and(|end| end == "bin")) {
+        fs::remove_file(record).unwrap();
+    }
     let mut restore = home.program();
     let backup = old.join("backups").join(backup.split(':').next().unwrap());
     restore.args(["backup", "restore"]).arg(backup).arg("--data-dir").arg(home.data());

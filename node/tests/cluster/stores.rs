@@ -104,6 +104,8 @@ async fn two_stores_with_writes_both_remain_until_a_person_makes_them_one() {
         homes[2].run(["cluster", "merge", "--dry-run"]).ends_with(&format!("{changes}{summary}"))
     );
     assert_eq!(second.text("only/there").await, None);
+    let early = homes[2].attempt(["cluster", "kept", "--delete", "--yes"]);
+    assert!(String::from_utf8_lossy(&early.stderr).contains("lacks 2 of the records"), "{early:?}");
     assert!(homes[2].run(["cluster", "merge"]).contains("1 added, 1 replaced"));
     for (key, text) in [
         ("shop/db", "1"),

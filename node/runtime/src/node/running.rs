@@ -155,12 +155,9 @@ impl Running {
         }
         let scheduled = node.clone();
         // The newest backup in a shared target must not be one of old data.
-        let begin = move || {
-            if !scheduled.database().admin().has_left() {
-                let _still_due = scheduled.begin_backup();
-            }
-        };
-        database.lifecycle().spawn(node.backups().clone().run_schedule(database.clone(), begin));
+        let may_begin = move || scheduled.is_synced() && !scheduled.database().admin().has_left();
+        let schedule = node.backups().clone().run_schedule(database.clone(), may_begin);
+        database.lifecycle().spawn(schedule);
         if let Some(plan) = plan {
             cluster::start(&database, &slot, plan, client)?;
         } else if is_only_node {
