@@ -48,14 +48,17 @@ def drivers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Drivers]:
 
 @pytest.fixture
 def connect(language, cluster, drivers, log):
-    """Starts the library with some proxies or nodes, and with variables such as `token_file` for KVS_TOKEN_FILE."""
+    """Starts the library with some proxies or nodes, and with variables such as `token_file` for KVS_TOKEN_FILE.
 
-    def connect(*servers, timeout=60, language=language, **variables):
+    `in_code` has addresses that the driver passes to the library as an argument.
+    """
+
+    def connect(*servers, timeout=60, language=language, in_code="", **variables):
         defaults = {"server": ",".join(server.url for server in servers), "token": cluster.token}
         library = drivers.take(language, **defaults | variables)
         with ExitStack() as taken:
             taken.callback(drivers.give_back, library)
-            library.connect(timeout=timeout)
+            library.connect(timeout=timeout, servers=in_code)
             started.push(taken.pop_all())
         return library
 

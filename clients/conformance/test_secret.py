@@ -12,6 +12,8 @@ from certificates import Authority
 from cluster import HOST, PORTS, Cluster, eventually
 from library import Library, complete_only, fails
 
+WITHHELD = r"^Unauthenticated \[credentials-missing].*token was not sent.*KVS_TOKEN_FILE"
+
 
 def mount(folder: Path, **files: str) -> Path:
     """Replaces all files at once, as the kubelet does. `ca` stands for ca.crt."""
@@ -103,8 +105,34 @@ def test_files_that_appear_later_are_used(log, connect, secure, authority, key, 
         client.reach(key)
     # The address that the program was given keeps its precedence.
     mount(tmp_path, ca=authority.pem, token=secure.token, url=f"http://{HOST}:{next(PORTS)}")
+    with fails(WITHHELD):
+        client.reach(key)
+    mount(tmp_path, ca=authority.pem, token=secure.token, url=secure.nodes[0].url)
     client.reach(key)
     assert "using the last" not in log()
+
+
+def test_the_token_of_the_secret_goes_only_to_the_address_that_it_came_with(connect, cluster, proxies, key, tmp_path):
+    own, other = proxies
+    whole = mount(tmp_path / "whole", url=f"{own.url}/", token=cluster.token)
+    only_token = mount(tmp_path / "only-token", token=cluster.token)
+    for settings in [
+        {"server": other.url, "secret_dir": whole},
+        {"in_code": other.url, "secret_dir": whole},
+        {"server": other.url, "secret_url": own.url, "secret_token": cluster.token},
+        {"server": own.url, "in_code": other.url, "secret_dir": only_token},
+        {"server": "unix:admin.sock", "in_code": other.url, "secret_dir": only_token},
+    ]:
+        with fails(WITHHELD):
+            connect(token="", **settings).reach(key)
+    assert other.requests and not any(headers["authorization"] for _, headers in other.requests)
+    for settings in [
+        {"server": f"http://{HOST}:{next(PORTS)},{own.url.removeprefix('http://')}", "secret_dir": whole},
+        {"server": other.url, "secret_dir": whole, "token_file": whole / "token"},
+        {"server": own.url, "secret_dir": only_token},
+        {"in_code": own.url, "secret_dir": only_token},
+    ]:
+        connect(token="", **settings).reach(key)
 
 
 def test_damaged_files_keep_the_last_settings(log, connect, secure, authority, other_authority, key, tmp_path):

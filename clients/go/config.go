@@ -17,6 +17,7 @@ import (
 // Config has the settings of a [Client]. An empty field is taken from the environment variable that its comment names,
 // or else from the files url, token and ca.crt in KVS_SECRET_DIR, which is /var/run/kvs by default, or else from
 // KVS_SECRET_URL, KVS_SECRET_TOKEN and KVS_SECRET_CA. All files are read again before each attempt of a request.
+// The token of the Secret is sent only to the addresses that it came with.
 type Config struct {
 	// Servers are addresses of one cluster, such as "db1:8080" or "https://db1" (KVS_SERVER).
 	Servers []string

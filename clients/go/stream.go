@@ -197,7 +197,7 @@ func (s *stream) open(ctx context.Context) (response *http.Response, err error) 
 	}
 	if !strings.HasPrefix(response.Header.Get("Content-Type"), "text/event-stream") {
 		defer response.Body.Close()
-		return nil, s.transport.errorFor(response)
+		return nil, s.transport.errorFor(s.node, response)
 	}
 	if s.isForCopy && !isApplied(response.Header, "settle") {
 		response.Body.Close()

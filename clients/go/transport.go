@@ -23,6 +23,9 @@ const (
 
 	tokenAdvice = "the token in KVS_SECRET_TOKEN is never renewed, so mount the Secret at /var/run/kvs"
 
+	withheldAdvice = "the Secret's token was not sent, since it came with another address; if both are of one store, " +
+		"use that address, or name the token in KVS_TOKEN_FILE or KVS_TOKEN"
+
 	certificateAdvice = "the node does not accept the authority or the key type of the client certificate"
 )
 
@@ -217,7 +220,7 @@ func (t *transport) exchange(ctx context.Context, node int, r request, session [
 	t.nodes.heard(node, response.Header.Get("Kvs-Cut-Off") != "")
 	t.updateSession(session, response.Header)
 	if response.StatusCode >= http.StatusMultipleChoices {
-		return nil, t.errorFor(response)
+		return nil, t.errorFor(node, response)
 	}
 	body, err := io.ReadAll(response.Body)
 	switch {
@@ -247,7 +250,7 @@ func (t *transport) open(ctx context.Context, node int, r request, session []str
 			out.Header.Set(name, value)
 		}
 	}
-	if connection.token != "" {
+	if connection.token != "" && !connection.withholdsToken(node) {
 		out.Header.Set("Authorization", "Bearer "+connection.token)
 	}
 	if len(session) > 0 {
@@ -264,13 +267,15 @@ func (t *transport) open(ctx context.Context, node int, r request, session []str
 	return response, nil
 }
 
-func (t *transport) errorFor(response *http.Response) error {
+func (t *transport) errorFor(node int, response *http.Response) error {
 	err, connection := readProblem(response), t.connector.current.Load()
 	problem := problemOf(err)
 	if problem.Type == "" {
 		problem.Detail += throughProxy(response.Request)
 	}
-	if response.StatusCode == http.StatusUnauthorized && connection.isTokenFromVariable {
+	if response.StatusCode == http.StatusUnauthorized && connection.withholdsToken(node) {
+		problem.Detail += "; " + withheldAdvice
+	} else if response.StatusCode == http.StatusUnauthorized && connection.isTokenFromVariable {
 		problem.Detail += "; " + tokenAdvice
 	}
 	if response.StatusCode == http.StatusUnauthorized && connection.http.isCertificateUnwanted.Load() {

@@ -30,6 +30,10 @@ export function platform(settings: Settings): Platform {
   const ca = new Setting("certificate authority", parseAuthorities, settings.ca || env.KVS_CA || secret("ca.crt"));
   const cert = new Setting("client certificate", parseCertificate, certFile);
   const token = new Setting("token", checkedToken, given.token ? undefined : tokenOrigin);
+  // The token of the Secret is for the addresses in the Secret, or else for those in KVS_SERVER.
+  const isLimited = list && !given.token && !given.tokenFile && !certFile;
+  const recipients = new Setting("address", parseServers, isLimited ? secret("url") : undefined);
+  if (isLimited && env.KVS_SERVER) recipients.value ??= validUrls(env.KVS_SERVER);
   const [proxies, resolver] = [new Proxies(env), new Resolver()];
   const newPool = () => new Pool({ ca: ca.value, cert: cert.value, key: cert.value }, proxies, resolver);
   let pool = newPool();
@@ -41,10 +45,12 @@ export function platform(settings: Settings): Platform {
     get isTokenFromVariable() {
       return token.isFromVariable;
     },
+    withholdsToken: (url) => !!token.value && recipients.value?.includes(url) === false,
     reload(warn) {
       // The address comes first: if the Secret changes in between, a new address still gets its authority and token.
       const changes = [servers, ca, cert].map((setting) => setting.reload(warn));
       token.reload(warn);
+      recipients.reload(warn);
       if (!changes.includes(true)) return false;
       // Requests and streams that are under way keep their connections, and idle ones time out.
       pool = newPool();
@@ -59,6 +65,15 @@ export function platform(settings: Settings): Platform {
     save,
     version: async (file) => (await stat(file)).mtimeMs,
   };
+}
+
+/** An invalid list has no addresses. */
+function validUrls(list: string): string[] {
+  try {
+    return baseUrls(list);
+  } catch {
+    return [];
+  }
 }
 
 function parseServers(lines: string, source: string): string[] {

@@ -3,7 +3,8 @@ import { KvsError } from "./errors.js";
 /**
  * In Node.js, an omitted setting is taken from its environment variable, or else from the files url, token and ca.crt in
  * KVS_SECRET_DIR (default: /var/run/kvs), or else from KVS_SECRET_URL, KVS_SECRET_TOKEN and KVS_SECRET_CA. All files are
- * read again before each attempt of a request. Browsers have neither variables nor files.
+ * read again before each attempt of a request. The token of the Secret is sent only to the addresses that it came with.
+ * Browsers have neither variables nor files.
  */
 export interface Settings {
   /** Addresses of one cluster, such as "db1:8080" or "https://db1" (KVS_SERVER). */
@@ -26,6 +27,8 @@ export interface Settings {
 export interface Platform extends Pick<Settings, "servers" | "token"> {
   /** Whether the token is that of KVS_SECRET_TOKEN. */
   readonly isTokenFromVariable?: boolean;
+  /** Whether there is a token that is not for the server with this base URL. */
+  withholdsToken?(url: string): boolean;
   /** Reads all files again, and returns whether the servers or the certificates have changed. */
   reload?(warn: (message: string) => void): boolean;
   /** Follows no redirect. The signal also ends the body, whose reads then fail with the signal's reason. */

@@ -174,7 +174,7 @@ export class Stream {
     const request = { path: this.#path, query, headers, preferences: await this.#preferences(), isStream: true };
     const response = await this.transport.open(this.#node, request, session, signal);
     if (!response.headers.get("content-type")?.startsWith("text/event-stream")) {
-      throw this.transport.errorFor(response, await bodyOf(response));
+      throw this.transport.errorFor(this.#node, response, await bodyOf(response));
     }
     if (this.#copy && !isApplied(response, "settle")) throw await explainNoSettling(response);
     const seconds = response.headers.get("kvs-cut-off");

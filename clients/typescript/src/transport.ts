@@ -29,6 +29,9 @@ import { warnerOf } from "./warnings.js";
 /** Proxies commonly allow 8 KiB for a header. */
 const MAX_SESSION_BYTES = 6000;
 const TOKEN_ADVICE = "the token in KVS_SECRET_TOKEN is never renewed, so mount the Secret at /var/run/kvs";
+const WITHHELD_ADVICE =
+  "the Secret's token was not sent, since it came with another address; if both are of one store, " +
+  "use that address, or name the token in KVS_TOKEN_FILE or KVS_TOKEN";
 
 /** Sends each request to a node that can serve it. The client stays with a node until that fails or is cut off. */
 export class Transport {
@@ -119,9 +122,11 @@ export class Transport {
     return error;
   }
 
-  errorFor(response: Reply, body: string): KvsError {
+  errorFor(node: string, response: Reply, body: string): KvsError {
     const error = fromResponse(response, body);
-    if (error.status === 401 && this.platform.isTokenFromVariable) error.message += `; ${TOKEN_ADVICE}`;
+    if (error.status !== 401) return error;
+    if (this.platform.withholdsToken?.(node)) error.message += `; ${WITHHELD_ADVICE}`;
+    else if (this.platform.isTokenFromVariable) error.message += `; ${TOKEN_ADVICE}`;
     return error;
   }
 
@@ -146,7 +151,7 @@ export class Transport {
   open(node: string, request: Request, session: string[], signal: AbortSignal): Promise<Reply> {
     const headers = present({
       ...request.headers,
-      authorization: this.#authorization(),
+      authorization: this.platform.withholdsToken?.(node) ? undefined : this.#authorization(),
       "content-type": request.body?.contentType,
       "kvs-session": session.join() || undefined,
       // Another node may have what this one lacks. For a write, this would also shorten the wait for acknowledgements.
@@ -184,7 +189,7 @@ export class Transport {
     if (received.length || lost) for (const token of session) this.#session.delete(token);
     for (const token of received) this.#session.add(token);
     const body = await bodyOf(response);
-    if (response.status < 200 || response.status > 299) throw this.errorFor(response, body);
+    if (response.status < 200 || response.status > 299) throw this.errorFor(node, response, body);
     return [response, body];
   }
 

@@ -65,7 +65,7 @@ const commands = {
     Object.assign(process.env, variables);
   },
   connect(c) {
-    client = new Client({ timeoutMs: c.timeout * 1000 });
+    client = new Client({ servers: c.servers, timeoutMs: c.timeout * 1000 });
   },
   get: (c) => client.get(c.key).then(show),
   revision: (c) => client.get(c.key, c).then(show),

@@ -53,7 +53,7 @@ pub use client::{
     node::AuditOptions,
     past::{RollbackOptions, RollbackTarget},
     retry::{ErrorClass, OUTCOME_UNKNOWN, UNAVAILABLE},
-    settings::{Secret, Setting, Settings, SettingsError, with_scheme},
+    settings::{Recipients, Secret, Setting, Settings, SettingsError, with_scheme},
     values::{Condition, Head, PutOptions, Raw},
     watch::{Watch, WatchEvent, WatchUpdate},
 };

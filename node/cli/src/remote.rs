@@ -45,7 +45,7 @@ const SERVER_HELP: &str = "Address of the node, such as db1:8080 or https://db1,
 const CA_HELP: &str = "PEM file with the CA certificates that verify the node, instead of the system's [env: KVS_CA] \
                        [default: ca.crt in the Secret]";
 const TOKEN_HELP: &str = "Token to authenticate with [env: KVS_TOKEN] [default: none for your own node on this machine, \
-                          otherwise token in the Secret]";
+                          otherwise token in the Secret, for the addresses that it came with]";
 const TOKEN_FILE_HELP: &str = "File that contains the token; env, render and watch read it again for each connection \
                                [env: KVS_TOKEN_FILE]";
 
@@ -213,20 +213,21 @@ impl Remote {
 
     /// The node that the web console is for, with the credentials of this user.
     pub(crate) async fn console(&self, environment: &Environment) -> Result<kvs_ui::Node, Failure> {
-        let (base, http, server) = match self.address(environment).await? {
+        let (base, http, server, token) = match self.address(environment).await? {
             Address::Socket(path) => {
                 let server = format!("{UNIX}{}", path.display());
-                (SOCKET_URL.to_owned(), socket_http(&path, READ_TIMEOUT)?.into(), server)
+                (SOCKET_URL.to_owned(), socket_http(&path, READ_TIMEOUT)?.into(), server, None)
             }
             Address::Url(url) => {
                 let http = transport(&self.tls(environment)?, READ_TIMEOUT)?;
-                (url.clone(), http, url)
+                let (token, _advice) = self.token_for(&url, environment)?;
+                (url.clone(), http, url, token)
             }
         };
         let base = format!("{}/", base.trim_end_matches('/'));
         let base =
             base.parse().map_err(|_invalid| Failure::usage(format!("{base} is no address")))?;
-        let authorization = self.token(environment)?.map(|token| format!("Bearer {token}"));
+        let authorization = token.map(|token| format!("Bearer {token}"));
         let authorization = authorization.map(HeaderValue::try_from).transpose();
         let authorization = authorization
             .map_err(|_invalid| Failure::usage("the token has characters that none has"))?;
@@ -282,13 +283,12 @@ impl Remote {
 
     /// A client for one of [`Self::addresses`], with the present token. Nothing is sent yet.
     fn connect(&self, address: &Address, environment: &Environment) -> Result<Client, Failure> {
-        let token = self.token(environment)?;
         let url = match address {
             Address::Socket(path) => return connect_socket(path, READ_TIMEOUT),
             Address::Url(url) => url,
         };
+        let (token, advice) = self.token_for(url, environment)?;
         let client = connect(url, token.as_deref(), &self.tls(environment)?, READ_TIMEOUT)?;
-        let advice = self.token_advice();
         crate::failure::note_token_advice(advice.is_some());
         Ok(client.with_token_advice(advice))
     }

@@ -31,8 +31,9 @@ pub struct Ui {
 
 impl Ui {
     pub async fn run(self, environment: &Environment) -> CommandResult {
-        // The console could not advise to sign in again.
-        if self.remote.store_name(environment).is_some()
+        // The console could not advise to sign in again, or say why it has no token.
+        if (self.remote.store_name(environment).is_some()
+            || self.remote.withholds_token(environment))
             && let Err(error) = self.remote.client(environment).await?.whoami().await
             && (error.status() == Some(401) || error.tls_fault().is_some())
         {

@@ -126,6 +126,31 @@ fn the_secret_comes_after_options_and_local_nodes_and_before_its_variables() {
 }
 
 #[test]
+fn the_token_of_the_secret_goes_only_to_the_address_that_it_came_with() {
+    let (setup, whoami) = (Setup::new(), ["token", "whoami"]);
+    let (pod, own) = (&setup.pod, setup.url("http"));
+    let other = setup.server.start_with("node2", "");
+    // The other store would report the key of a token that it got as unknown.
+    let gets_none = |command: &mut Command| {
+        let refused = command.args(["--server", &other]).assert().code(1);
+        one_line(&refused, ["credentials", "token was not sent", "KVS_TOKEN_FILE"]);
+    };
+    for command in [["token", "whoami"], ["watch", "app"], ["ui", "--no-browser"]] {
+        gets_none(&mut setup.kvs(pod, command));
+    }
+    let mut with_variables = pod.kvs(whoami);
+    with_variables.env(FOLDER, "none").env("KVS_SECRET_URL", &own);
+    gets_none(with_variables.env("KVS_SECRET_TOKEN", &setup.token));
+    let respelled = format!("{}/", setup.server.address("node1"));
+    assert_eq!(user(setup.kvs(pod, whoami).args(["--server", &respelled])), "app");
+
+    // The token of a ServiceAccount comes with the address in the variable.
+    std::fs::remove_file(pod.path("secret/url")).unwrap();
+    assert_eq!(user(setup.kvs(pod, whoami).env("KVS_SERVER", &own)), "app");
+    gets_none(setup.kvs(pod, whoami).env("KVS_SERVER", &own));
+}
+
+#[test]
 #[ignore = "needs a mount namespace: root, or unprivileged user namespaces"]
 fn a_command_stays_with_its_local_node_while_that_restarts() {
     // Without its node, the command tries the default address, which must not be that of another program.

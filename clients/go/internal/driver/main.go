@@ -20,6 +20,7 @@ type object = map[string]any
 type command struct {
 	Op, Key, Revision, After, Cache, Acks, Type string
 	Value                                       json.RawMessage
+	Servers                                     string
 	Base64                                      []byte
 	TTL, Timeout                                time.Duration
 	Sites                                       int
@@ -51,7 +52,7 @@ func main() {
 func (c command) run() (result any, err error) {
 	switch c.Op {
 	case "connect":
-		client, err = kvs.New(kvs.Config{Timeout: c.Timeout * time.Second})
+		client, err = kvs.New(kvs.Config{Servers: []string{c.Servers}, Timeout: c.Timeout * time.Second})
 		source = client
 	case "get":
 		entry, err := client.Get(ctx, c.Key)

@@ -41,13 +41,15 @@ class Connector:
     def __init__(self, servers: Servers, settings: Settings) -> None:
         secret, cert = Secret(), settings.get("cert") or os.getenv("KVS_CERT")
         self._servers, self._token = Setting("address", _parse_servers), Setting("token", _parse_token)
+        # The addresses that the token of the Secret came with. There is no value if every server gets the token.
+        self._recipients = Setting("address", _parse_servers)
         self._ca = Setting("certificate authority", _parse_authorities)
         self._cert = Setting("client certificate", _parse_certificate)
         if servers := servers or os.getenv("KVS_SERVER"):
             self._servers.value = base_urls(servers)
         else:
             self._servers.open(None, secret, "url")
-        self._open_token(settings, None if cert else secret)
+        self._open_token(settings, None if cert else secret, are_servers_named=bool(servers))
         self._ca.open(settings.get("ca") or os.getenv("KVS_CA"), secret, "ca.crt")
         self._cert.open(cert)
         self.tls: ssl.SSLContext | None = None
@@ -68,11 +70,16 @@ class Connector:
     def is_token_from_variable(self) -> bool:
         return self._token.is_from_variable
 
+    def withholds_token(self, url: str) -> bool:
+        """Whether there is a token that is not for the node with this base URL."""
+        recipients = self._recipients.value
+        return bool(self.token) and recipients is not None and url not in recipients
+
     def reload(self) -> bool:
         """Reads all files again, and returns whether requests need new connections."""
         last = self.urls, self._applied
         # The address comes first: if the Secret changes in between, a new address still gets its authority and token.
-        for setting in self._servers, self._ca, self._cert, self._token:
+        for setting in self._servers, self._ca, self._cert, self._token, self._recipients:
             setting.reload()
         if last != (self.urls, (self._ca.value, self._cert.value)):
             # A context takes a client certificate only from its file, so a new authority waits until that is valid.
@@ -80,17 +87,28 @@ class Connector:
                 self._apply_certificates()
         return last != (self.urls, self._applied)
 
-    def _open_token(self, settings: Settings, secret: Secret | None) -> None:
+    def _open_token(self, settings: Settings, secret: Secret | None, *, are_servers_named: bool) -> None:
         text, file = settings.get("token"), settings.get("token_file")
         if not text and not file:
             text, file = os.getenv("KVS_TOKEN"), os.getenv("KVS_TOKEN_FILE")
         if not text:
             self._token.open(file, secret, "token")
+            if secret and not file and are_servers_named:
+                self._open_recipients(secret)
             return
         try:
             self._token.value = _parse_token(text.strip(), None)
         except ValueError as fault:
             raise KvsError(f"the token {fault}") from None
+
+    def _open_recipients(self, secret: Secret) -> None:
+        """Limits the token of the Secret to the addresses in the Secret, or else to those in KVS_SERVER."""
+        if listed := os.getenv("KVS_SERVER"):
+            try:
+                self._recipients.value = base_urls(listed)
+            except KvsError:
+                self._recipients.value = []
+        self._recipients.open(None, secret, "url")
 
     def _apply_certificates(self) -> None:
         context = self._ca.value or self.tls

@@ -162,7 +162,7 @@ class Stream:
         sender = partial(connection.request, connect_by=deadline, deadline=deadline)
         response = await transport.send(connection.url, request := self._request(), session, sender)
         if not response.headers.get("content-type", "").startswith("text/event-stream"):
-            raise transport.error_for(await connection.complete(response, deadline))
+            raise transport.error_for(connection.url, await connection.complete(response, deadline))
         self._note(response.headers, needs_settling="settle" in request.headers["prefer"])
 
     def _request(self) -> Request:

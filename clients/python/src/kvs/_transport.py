@@ -39,6 +39,10 @@ CUT_OFF_TURN = paced(5)
 # Proxies commonly allow 8 KiB for a header.
 _MAX_SESSION_BYTES = 6000
 _TOKEN_ADVICE = "the token in KVS_SECRET_TOKEN is never renewed, so mount the Secret at /var/run/kvs"
+_WITHHELD_ADVICE = (
+    "the Secret's token was not sent, since it came with another address; if both are of one store, "
+    "use that address, or name the token in KVS_TOKEN_FILE or KVS_TOKEN"
+)
 _HEADERS = {"accept": "*/*", "accept-encoding": "gzip, deflate", "user-agent": f"python-httpx/{httpx.__version__}"}
 
 Sender = Callable[[httpx.Request], Awaitable[httpx.Response]]
@@ -84,9 +88,11 @@ class Transport:
         urls = self.urls
         return urls[node % len(urls)]
 
-    def error_for(self, response: httpx.Response) -> KvsError:
+    def error_for(self, url: str, response: httpx.Response) -> KvsError:
         error = from_response(response)
-        if error.status == 401 and self._connector.is_token_from_variable:
+        if error.status == 401 and self._connector.withholds_token(url):
+            error.args = (f"{error}; {_WITHHELD_ADVICE}",)
+        elif error.status == 401 and self._connector.is_token_from_variable:
             error.args = (f"{error}; {_TOKEN_ADVICE}",)
         return error
 
@@ -173,7 +179,7 @@ class Transport:
         for name, value in headers.items():
             if not re.fullmatch("[ -~]*", value):
                 raise KvsError(f"{name} must be printable ASCII, not {value!r}", "header-malformed", 400)
-        if token := self._connector.token:
+        if (token := self._connector.token) and not self._connector.withholds_token(url):
             headers["authorization"] = f"Bearer {token}"
         if session:
             headers["kvs-session"] = ",".join(session)
@@ -202,7 +208,7 @@ class Transport:
             if (received := response.headers.get_list("kvs-session", split_commas=True)) or lost:
                 self._session = self._session.difference(session).union(received)
         if not response.is_success:
-            raise self.error_for(response)
+            raise self.error_for(url, response)
         return response
 
     async def _stays_with(self, node: int, request: Request, patience: float, deadline: float) -> bool:

@@ -50,6 +50,7 @@ struct Command {
     untyped: bool,
     outdated: bool,
     timeout: u64,
+    servers: String,
     items: Vec<Self>,
 }
 
@@ -91,6 +92,7 @@ impl Driver {
             ("connect", ..) => {
                 let mut settings = Settings::default();
                 settings.timeout = Some(Duration::from_secs(c.timeout));
+                settings.servers = c.servers.split_terminator(',').map(str::to_owned).collect();
                 self.client = Some(Client::with_settings(settings)?);
             }
             ("watch", Some(client)) => {

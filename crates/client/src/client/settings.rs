@@ -1,6 +1,7 @@
 //! The settings of a client for applications: given ones, environment variables, or a mounted Secret.
 
 mod connector;
+mod recipients;
 mod secret;
 mod setting;
 
@@ -14,6 +15,7 @@ use std::time::Duration;
 use reqwest::Url;
 
 pub(super) use self::connector::Connector;
+pub use self::recipients::Recipients;
 pub use self::secret::Secret;
 pub use self::setting::Setting;
 use super::servers::{DEFAULT_TIMEOUT, Servers};

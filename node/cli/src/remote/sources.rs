@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, OnceLock, PoisonError};
 
 use kvs_client::transport::{Identity, Tls, Trust};
-use kvs_client::{Secret, Setting, SettingsError};
+use kvs_client::{Recipients, Secret, Setting, SettingsError};
 use kvs_system::config::Environment;
 use reqwest::Url;
 
@@ -26,6 +26,7 @@ pub(super) struct Sources {
     saved: OnceLock<(SavedStore, &'static str)>,
     servers: Lazy<Vec<Url>>,
     token: Lazy<String>,
+    recipients: Lazy<Recipients>,
     authorities: Lazy<Trust>,
     identity: Lazy<Identity>,
 }
@@ -107,10 +108,36 @@ impl Remote {
 
     /// Whether requests have neither a token, from any source, nor a client certificate.
     pub(crate) fn is_anonymous(&self, environment: &Environment) -> bool {
-        matches!(self.token(environment), Ok(None)) && self.cert_file(environment).is_none()
+        let gets_none = |server| matches!(self.token_for(server, environment), Ok((None, _)));
+        let has_no_token = match self.server(environment) {
+            Some(servers) => servers.split(',').all(gets_none),
+            None => matches!(self.token(environment), Ok(None)),
+        };
+        has_no_token && self.cert_file(environment).is_none()
     }
 
-    pub(super) fn token(&self, environment: &Environment) -> Result<Option<String>, Failure> {
+    /// Whether the Secret has a token that none of the named servers gets.
+    pub(crate) fn withholds_token(&self, environment: &Environment) -> bool {
+        self.is_anonymous(environment) && matches!(self.token(environment), Ok(Some(_)))
+    }
+
+    /// The token that a server gets, and what to do if it answers with 401.
+    pub(super) fn token_for(
+        &self,
+        server: &str,
+        environment: &Environment,
+    ) -> Result<(Option<String>, Option<&'static str>), Failure> {
+        let token = self.token(environment)?;
+        let is_named = self.server(environment).is_some();
+        let secret = self.token_secret(environment).filter(|_| is_named);
+        let recipients = current(&self.sources.recipients, || Setting::recipients(secret))?;
+        if token.is_some() && recipients.is_some_and(|own| !own.include(server)) {
+            return Ok((None, Some(Recipients::ADVICE)));
+        }
+        Ok((token, self.token_advice()))
+    }
+
+    fn token(&self, environment: &Environment) -> Result<Option<String>, Failure> {
         match self.saved_store(environment)? {
             Some(store) => store.token(),
             None => Ok(self.read_token(environment)?),
@@ -125,7 +152,7 @@ impl Remote {
     }
 
     /// What to do if a node rejects the last result of [`Self::token`].
-    pub(super) fn token_advice(&self) -> Option<&'static str> {
+    fn token_advice(&self) -> Option<&'static str> {
         if let Some((_, advice)) = self.sources.saved.get() {
             return Some(*advice);
         }
@@ -144,8 +171,7 @@ impl Remote {
     }
 
     /// The Secret, unless the command is for a node of this machine. Such a node comes first, since the commands that
-    /// administer it must never reach another store. A named server gets the Secret's token, as in the libraries: a pod
-    /// names its local edge that way, or has only the token of its ServiceAccount in the folder.
+    /// administer it must never reach another store.
     fn secret(&self, environment: &Environment) -> Option<&Secret> {
         let is_local = || match self.server(environment) {
             _ if self.local.is_some() => true,
@@ -157,12 +183,17 @@ impl Remote {
         self.sources.secret.get_or_init(find).as_ref()
     }
 
+    /// The Secret, unless the command was given credentials.
+    fn token_secret(&self, environment: &Environment) -> Option<&Secret> {
+        if self.has_credentials(environment) { None } else { self.secret(environment) }
+    }
+
     fn read_token(&self, environment: &Environment) -> Result<Option<String>, SettingsError> {
         let (text, file) = self.given_token(environment);
         if let Some(text) = text {
             return Ok(Some(text.to_owned()));
         }
-        let secret = self.secret(environment).filter(|_| self.cert_file(environment).is_none());
+        let secret = self.token_secret(environment);
         // The node may need no token, and a command that follows keys waits for one.
         current(&self.sources.token, || Setting::token_or_empty(file, secret))
     }

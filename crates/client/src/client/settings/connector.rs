@@ -2,7 +2,7 @@
 
 use reqwest::Url;
 
-use super::{Secret, Setting, Settings, SettingsError, parse_urls, variable};
+use super::{Recipients, Secret, Setting, Settings, SettingsError, parse_urls, variable};
 use crate::client::servers::FIRST_PATIENCE;
 use crate::client::{Client, http_builder, invalid_base};
 use crate::transport::{Identity, Proxies, Tls, Transport, Trust};
@@ -12,6 +12,8 @@ use crate::{ClientError, Endpoint};
 pub(in crate::client) struct Connector {
     servers: Setting<Vec<Url>>,
     token: Setting<String>,
+    /// It has no value if every server gets the token.
+    recipients: Setting<Recipients>,
     authorities: Setting<Trust>,
     identity: Setting<Identity>,
     /// `None` after a change that needs new connections. Requests and streams that are under way keep theirs.
@@ -29,10 +31,13 @@ impl Connector {
         }
         let list =
             if servers.is_empty() { variable("KVS_SERVER") } else { Some(servers.join(",")) };
+        let has_credentials = token.is_some() || token_file.is_some() || cert.is_some();
+        let token_secret = (!has_credentials).then_some(&secret);
         Ok(Self {
+            recipients: Setting::recipients(token_secret.filter(|_| list.is_some()))?,
             token: match token {
                 Some(text) => Setting::token(None, None)?.fixed(text.trim().to_owned()),
-                None => Setting::token(token_file.as_deref(), cert.is_none().then_some(&secret))?,
+                None => Setting::token(token_file.as_deref(), token_secret)?,
             },
             servers: match list {
                 Some(list) => Setting::servers(None)?.fixed(parse_urls(&list)?),
@@ -51,9 +56,10 @@ impl Connector {
         let changes =
             [self.servers.reload(warn), self.authorities.reload(warn), self.identity.reload(warn)];
         let is_new_token = self.token.reload(warn);
+        let has_new_recipients = self.recipients.reload(warn);
         if changes.contains(&true) {
             self.http = None;
-        } else if !is_new_token {
+        } else if !is_new_token && !has_new_recipients {
             return None;
         }
         self.endpoints().inspect_err(|error| warn(format!("using the last settings: {error}"))).ok()
@@ -66,8 +72,13 @@ impl Connector {
         self.http = Some(http.clone());
         let token = self.token.value().map(String::as_str);
         let endpoint = |url: &Url| {
+            let is_other = self.recipients.value().is_some_and(|own| !own.include(url.as_str()));
+            let (token, advice) = match token {
+                Some(_) if is_other => (None, Some(Recipients::ADVICE)),
+                _ => (token, self.token.advice()),
+            };
             let client = Client::with_transport(url.as_str(), token, http.clone())?;
-            Ok(Endpoint::of(client.with_token_advice(self.token.advice())))
+            Ok(Endpoint::of(client.with_token_advice(advice)))
         };
         urls.iter().map(endpoint).collect()
     }

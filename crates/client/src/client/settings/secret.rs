@@ -17,7 +17,8 @@ pub(super) const CA: Entry = Entry { file: "ca.crt", variable: "KVS_SECRET_CA" }
 const ENTRIES: [Entry; 3] = [URL, TOKEN, CA];
 
 /// Provides the settings that a program omits: the files `url`, `token` and `ca.crt` in `KVS_SECRET_DIR`, which is
-/// `/var/run/kvs` by default, or else their texts in `KVS_SECRET_URL`, `KVS_SECRET_TOKEN` and `KVS_SECRET_CA`.
+/// `/var/run/kvs` by default, or else their texts in `KVS_SECRET_URL`, `KVS_SECRET_TOKEN` and `KVS_SECRET_CA`. Its token
+/// is sent only to the addresses in `url`, or without that entry to those in `KVS_SERVER`, if that is set.
 #[derive(Debug)]
 pub struct Secret {
     folder: PathBuf,

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use reqwest::Url;
 
 use super::secret::{self, Entry, Secret};
-use super::{EMPTY, SettingsError, parse_urls};
+use super::{EMPTY, Recipients, SettingsError, parse_urls};
 use crate::transport::{Identity, Trust};
 
 /// Returns the value of a text, or what is wrong with it.
@@ -29,6 +29,16 @@ impl Setting<Vec<Url>> {
     /// The addresses in the Secret.
     pub fn servers(secret: Option<&Secret>) -> Result<Self, SettingsError> {
         Self::new("address", parse_servers).open(None, secret, secret::URL)
+    }
+}
+
+impl Setting<Recipients> {
+    /// The addresses that the token of the Secret came with. There is no value if it came with none.
+    #[doc(hidden)]
+    pub fn recipients(secret: Option<&Secret>) -> Result<Self, SettingsError> {
+        let value = secret.and_then(|_| Recipients::of_variable());
+        let setting = Self::new("address", |text| parse_servers(text).map(Recipients));
+        Self { value, ..setting }.open(None, secret, secret::URL)
     }
 }
 

@@ -1,5 +1,7 @@
 package dev.kalzu.kvs;
 
+import static java.util.Objects.requireNonNullElse;
+
 import java.net.URI;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -11,8 +13,13 @@ import java.util.function.UnaryOperator;
 
 /** Turns the variables and the Secret of a KvsUser into what requests are sent with. */
 final class Connector {
-    /** The token is empty if there is none. */
-    record Connection(List<URI> servers, String token, boolean isTokenFromVariable, Tls tls) {
+    /** The token is empty if there is none. Only the recipients get it. */
+    record Connection(List<URI> servers, String token, List<URI> recipients, boolean isTokenFromVariable, Tls tls) {
+        /** Whether there is a token that is not for this server. */
+        boolean withholdsToken(URI server) {
+            return !token.isEmpty() && !recipients.contains(server);
+        }
+
         /** Omits the token. */
         @Override
         public String toString() {
@@ -28,18 +35,24 @@ final class Connector {
     private final boolean isSecretMounted;
     private final Setting<List<URI>> servers = new Setting<>("address", Addresses::parseFile, Addresses.parseList("127.0.0.1"));
     private final Setting<String> token = new Setting<>("token", Connector::parseToken, "");
+    // The addresses that the token of the Secret came with. The value is null if every server gets the token.
+    private final Setting<List<URI>> recipients = new Setting<>("address", Addresses::parseFile, null);
     private final Setting<List<Certificate>> authorities = new Setting<>("certificate authority", Pem::parseAuthorities, null);
     private final Setting<Pem.Identity> identity = new Setting<>("client certificate", Pem::parseIdentity, null);
 
-    /** The environment returns the empty string for a missing variable. An invalid setting causes a {@link KvsException}. */
-    Connector(UnaryOperator<String> environment) {
+    /**
+     * The environment returns the empty string for a missing variable. {@code givenServers} replaces KVS_SERVER unless it is empty. An
+     * invalid setting causes a {@link KvsException}.
+     */
+    Connector(UnaryOperator<String> environment, String givenServers) {
         this.environment = environment;
         this.secretFolder = Path.of(variable("KVS_SECRET_DIR").orElse("/var/run/kvs"));
         this.isSecretMounted = SECRET_VARIABLES.keySet().stream().anyMatch(entry -> Files.exists(secretFolder.resolve(entry)));
-        variable("KVS_SERVER").map(Addresses::parseList).ifPresentOrElse(servers::fix, () -> useSecret(servers, "url"));
+        Optional<String> named = givenServers.isEmpty() ? variable("KVS_SERVER") : Optional.of(givenServers);
+        named.map(Addresses::parseList).ifPresentOrElse(servers::fix, () -> useSecret(servers, "url"));
         variable("KVS_CA").ifPresentOrElse(authorities::useFile, () -> useSecret(authorities, "ca.crt"));
         variable("KVS_CERT").ifPresent(identity::useFile);
-        openToken();
+        openToken(named.isPresent());
     }
 
     /** Reads all files again. */
@@ -50,7 +63,8 @@ final class Connector {
         // Loading the authorities of the JVM would take a third of the time of a start.
         boolean isPlain = addresses.stream().allMatch(address -> "http".equals(address.getScheme()));
         var tls = new Tls(trusted == null && isPlain ? List.of() : trusted, identity.reload());
-        return new Connection(addresses, token.reload(), token.isFromVariable(), tls);
+        String text = token.reload();
+        return new Connection(addresses, text, requireNonNullElse(recipients.reload(), addresses), token.isFromVariable(), tls);
     }
 
     Proxies proxies() {
@@ -61,7 +75,7 @@ final class Connector {
         return variable("KVS_INSTANCE");
     }
 
-    private void openToken() {
+    private void openToken(boolean areServersNamed) {
         if (variable("KVS_TOKEN").isPresent()) {
             String text = environment.apply("KVS_TOKEN").strip();
             try {
@@ -73,7 +87,20 @@ final class Connector {
             token.useFile(environment.apply("KVS_TOKEN_FILE"));
         } else if (variable("KVS_CERT").isEmpty()) {
             useSecret(token, "token");
+            if (areServersNamed) {
+                openRecipients();
+            }
         }
+    }
+
+    /** Limits the token of the Secret to the addresses in the Secret, or else to those in KVS_SERVER. */
+    private void openRecipients() {
+        try {
+            variable("KVS_SERVER").map(Addresses::parseList).ifPresent(recipients::fix);
+        } catch (KvsException _) {
+            recipients.fix(List.of());
+        }
+        useSecret(recipients, "url");
     }
 
     private void useSecret(Setting<?> setting, String entry) {

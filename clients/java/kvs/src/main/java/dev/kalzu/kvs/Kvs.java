@@ -70,6 +70,7 @@ public final class Kvs implements Source {
     public static final class Builder {
         private final Map<String, String> environment;
         private final Map<String, String> given = new HashMap<>();
+        private String servers = "";
         private Duration timeout = Duration.ofSeconds(30);
 
         Builder(Map<String, String> environment) {
@@ -77,13 +78,15 @@ public final class Kvs implements Source {
         }
 
         /**
-         * Replaces {@code KVS_SERVER}. A subscriber goes on to the next address when one fails.
+         * Replaces {@code KVS_SERVER}. A subscriber goes on to the next address when one fails. The token of the Secret is sent only
+         * to the addresses that it came with.
          *
          * @param addresses addresses of one cluster, such as {@code db1:8080} or {@code https://db1}; each may be a list with commas
          * @return this builder
          */
         public Builder servers(String... addresses) {
-            return set("KVS_SERVER", String.join(",", List.of(addresses)));
+            servers = String.join(",", List.of(addresses));
+            return this;
         }
 
         /**
@@ -152,7 +155,7 @@ public final class Kvs implements Source {
                 variables.remove("KVS_TOKEN");
             }
             variables.putAll(given);
-            return new Kvs(new Connector(name -> variables.getOrDefault(name, "")), timeout);
+            return new Kvs(new Connector(name -> variables.getOrDefault(name, ""), servers), timeout);
         }
 
         private Builder set(String variable, String text) {

@@ -21,6 +21,8 @@ import java.util.stream.Collectors;
 final class Response implements AutoCloseable {
     private static final String PROBLEM_PREFIX = "urn:kvs:problem:";
     private static final String TOKEN_ADVICE = "; the token in KVS_SECRET_TOKEN is never renewed, so mount the Secret at /var/run/kvs";
+    private static final String WITHHELD_ADVICE = "; the Secret's token was not sent, since it came with another address; if both are of "
+            + "one store, use that address, or name the token in KVS_TOKEN_FILE or KVS_TOKEN";
     private static final String CERTIFICATE_ADVICE = "; the node does not accept the authority or the key type of the client certificate";
     private static final int MAX_BODY = 1 << 20;
     private static final int MAX_QUOTATION = 200;
@@ -112,7 +114,8 @@ final class Response implements AutoCloseable {
     private String advice() {
         boolean isCertificateUnsent = settings.tls().identity() != null
                 && head.sslSession().filter(session -> session.getLocalCertificates() == null).isPresent();
-        return (settings.isTokenFromVariable() ? TOKEN_ADVICE : "") + (isCertificateUnsent ? CERTIFICATE_ADVICE : "");
+        String ofSentToken = settings.isTokenFromVariable() ? TOKEN_ADVICE : "";
+        return (settings.withholdsToken(server) ? WITHHELD_ADVICE : ofSentToken) + (isCertificateUnsent ? CERTIFICATE_ADVICE : "");
     }
 
     /** Summarizes a response that is not from a node. */

@@ -77,7 +77,7 @@ final class Transport {
         Optional<Proxies.Server> proxy = routes.prepare(server);
         var request = HttpRequest.newBuilder(URI.create(server + target));
         headers.forEach(request::header);
-        if (!settings.token().isEmpty()) {
+        if (!settings.token().isEmpty() && !settings.withholdsToken(server)) {
             request.header("Authorization", "Bearer " + settings.token());
         }
         proxy.flatMap(Proxies.Server::authorization).ifPresent(credentials -> request.header("Proxy-Authorization", credentials));

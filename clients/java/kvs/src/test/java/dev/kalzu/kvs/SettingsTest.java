@@ -82,9 +82,9 @@ class SettingsTest {
     @Test
     void theFilesOfTheSecretAreReadAgainAndDamagedOnesAreIgnored() throws IOException {
         Map<String, String> variables = Map.of("KVS_SECRET_DIR", folder.toString(), "KVS_SECRET_TOKEN", "first");
-        var connector = new Connector(name -> variables.getOrDefault(name, ""));
-        assertEquals(new Connector.Connection(List.of(URI.create("http://127.0.0.1:8080")), "first", true, new Tls(List.of(), null)),
-                connector.reload());
+        var connector = new Connector(name -> variables.getOrDefault(name, ""), "");
+        List<URI> local = List.of(URI.create("http://127.0.0.1:8080"));
+        assertEquals(new Connector.Connection(local, "first", local, true, new Tls(List.of(), null)), connector.reload());
         Files.writeString(folder.resolve("url"), "\ufeffhttps://db1\r\nhttps://db2\n");
         Files.writeString(folder.resolve("token"), "second\n");
         Files.writeString(folder.resolve("ca.crt"), PemTest.file("p256-sec1"));
@@ -94,6 +94,16 @@ class SettingsTest {
         Files.writeString(folder.resolve("token"), "");
         Files.delete(folder.resolve("ca.crt"));
         assertEquals(second, connector.reload());
+    }
+
+    @Test
+    void aTokenWithoutAnAddressInTheSecretIsForTheAddressInTheVariable() throws IOException {
+        Files.writeString(folder.resolve("token"), "token");
+        Map.of("db1", List.of(false, true), "unix:admin.sock", List.of(true, true), "", List.of(false, false)).forEach((own, withheld) -> {
+            Map<String, String> variables = Map.of("KVS_SECRET_DIR", folder.toString(), "KVS_SERVER", own);
+            Connector.Connection connection = new Connector(name -> variables.getOrDefault(name, ""), "http://db1:8080/,db2").reload();
+            assertEquals(withheld, connection.servers().stream().map(connection::withholdsToken).toList(), own);
+        });
     }
 
     private static Proxies proxies(Map<String, String> variables) {

@@ -43,7 +43,7 @@ class TransportTest {
         server.setSoTimeout((int) PATIENCE.toMillis());
         authority = folder.resolve("ca.crt");
         var variables = Map.of("KVS_SERVER", "127.0.0.1:" + server.getLocalPort(), "KVS_SECRET_DIR", folder.toString());
-        transport = new Transport(new Connector(name -> variables.getOrDefault(name, "")));
+        transport = new Transport(new Connector(name -> variables.getOrDefault(name, ""), ""));
     }
 
     @Test

@@ -1,6 +1,7 @@
 package dev.kalzu.kvs.driver;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
+import static java.util.Objects.requireNonNullElse;
 
 import com.fasterxml.jackson.databind.ObjectMapper;
 import dev.kalzu.kvs.Bound;
@@ -40,6 +41,7 @@ public final class Driver {
             String op,
             String key,
             long timeout,
+            String servers,
             String cache,
             Map<String, Object> defaults,
             Map<String, Object> values,
@@ -89,7 +91,9 @@ public final class Driver {
     private void act(Command command) {
         switch (command.op()) {
             case "reset" -> reset(command.variables());
-            case "connect" -> source = settings.timeout(Duration.ofSeconds(command.timeout())).build();
+            case "connect" -> source = settings.servers(requireNonNullElse(command.servers(), ""))
+                    .timeout(Duration.ofSeconds(command.timeout()))
+                    .build();
             case "load" -> source.live(command.key()).start().close();
             case "live" -> startCopy(command);
             case "bind" -> {
