@@ -1,6 +1,7 @@
 //! `kvs login` and `kvs logout`.
 
 mod github;
+mod prompt;
 mod provider;
 
 use std::net::IpAddr;
@@ -18,7 +19,7 @@ use serde_json::Value;
 
 use crate::remote::saved::{self, SavedStore};
 use crate::remote::{self, Remote};
-use crate::{CommandResult, Failure, format, output, terminal};
+use crate::{CommandResult, Failure, format, output};
 
 /// How long to wait for a node, which may be waiting for an identity provider.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -256,8 +257,8 @@ fn is_exposed(url: &str) -> bool {
     url.scheme() == "http" && !is_own
 }
 
-fn ask(prompt: &str) -> Result<String, Failure> {
-    terminal::ask_secret(prompt)?
+fn ask(question: &str) -> Result<String, Failure> {
+    prompt::ask_secret(question)?
         .ok_or_else(|| Failure::new("the input has ended; nothing was saved"))
 }
 

@@ -4,7 +4,6 @@ use std::io::{self, IsTerminal as _, Write as _};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 
 use crate::{CommandResult, Failure};
 
@@ -34,23 +33,6 @@ pub fn confirm(yes: bool, question: &str) -> CommandResult {
         Some(false) => Err(Failure::new("nothing was changed")),
         None => Err(Failure::usage(format!("{question} Confirm with --yes; nothing was changed"))),
     }
-}
-
-/// Reads a line of standard input, which a terminal does not show. `None` at the end of the input.
-pub(crate) fn ask_secret(prompt: &str) -> io::Result<Option<String>> {
-    let input = io::stdin();
-    let shown = tcgetattr(&input).ok();
-    if let Some(mut hidden) = shown.clone() {
-        hidden.local_modes.remove(LocalModes::ECHO);
-        tcsetattr(&input, OptionalActions::Now, &hidden)?;
-    }
-    let mut line = String::new();
-    let read = write!(io::stderr(), "{prompt} ").and_then(|()| input.read_line(&mut line));
-    if let Some(shown) = &shown {
-        tcsetattr(&input, OptionalActions::Now, shown)?;
-    }
-    writeln!(io::stderr())?;
-    Ok((read? > 0).then(|| line.trim().to_owned()))
 }
 
 const REFRESH_INTERVAL: Duration = Duration::from_millis(120);
