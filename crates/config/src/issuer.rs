@@ -45,7 +45,8 @@ pub struct OidcIssuer {
     /// Name of an environment variable that contains the secret, in place of a file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_secret_env: Option<String>,
-    /// Scopes that these sign-ins request, separated by spaces. Default: `openid profile email`.
+    /// Scopes that these sign-ins request, separated by spaces. Default: `openid profile email`, and with `groups_claim` also
+    /// `groups`, if the issuer offers that scope.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scopes: Option<String>,
 }

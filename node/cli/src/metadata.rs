@@ -94,7 +94,7 @@ pub struct Explain {
     #[arg(value_parser = crate::get::listed_key)]
     key: String,
 
-    /// User to check, without the groups that an identity provider adds; requires admin:users:read [default: you]
+    /// User to check; requires admin:users:read [default: you]
     #[arg(long)]
     user: Option<String>,
 
@@ -321,12 +321,11 @@ impl Explain {
         if self.remote.json {
             return output::json(&decision);
         }
-        if self.user.is_some() && !decision.allowed {
-            output::notice(
-                "groups that an identity provider adds are counted only if users run this command themselves",
-            );
-        }
-        let word = if decision.allowed { "allowed" } else { "denied" };
+        let word = match (decision.allowed, decision.undecided) {
+            (true, _) => "allowed",
+            (false, true) => "undecided",
+            (false, false) => "denied",
+        };
         output::line(format_args!("{word}: {}", decision.reason))
     }
 }

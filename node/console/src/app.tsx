@@ -60,7 +60,9 @@ const MESSAGE_FOR = 4_000;
 export function App() {
   const [identity, setIdentity] = useState<Identity>();
   const [error, setError] = useState<ApiError>();
-  const signIn = useCallback(async (token: string | null) => {
+  // Why the person who has just signed in may lack rights.
+  const [notice, setNotice] = useState<string>();
+  const signIn = useCallback(async (token: string | null, ofSignIn?: string) => {
     const onSignedOut = (reason: ApiError) => {
       // Requests with an earlier token may still be under way.
       if (storedToken() !== token) return;
@@ -71,6 +73,7 @@ export function App() {
       const found = await identify(token, onSignedOut);
       storeToken(token);
       setError(undefined);
+      setNotice(ofSignIn);
       setIdentity(found);
     } catch (reason) {
       setError(reason as ApiError);
@@ -93,7 +96,7 @@ export function App() {
     return (
       <>
         {/* What somebody was typing stays when their token expires, but not for another user. */}
-        <Frame key={identity.who?.id} identity={identity} signOut={signOut} />
+        <Frame key={identity.who?.id} identity={identity} notice={notice} signOut={signOut} />
         {error !== undefined && <SignInAgain reason={error} signIn={signIn} />}
       </>
     );
@@ -117,7 +120,7 @@ export function App() {
   );
 }
 
-function Frame({ identity, signOut }: { identity: Identity; signOut: () => void }) {
+function Frame({ identity, notice, signOut }: { identity: Identity; notice: string | undefined; signOut: () => void }) {
   const place = usePlace();
   const [message, setMessage] = useState("");
   const timer = useRef<ReturnType<typeof setTimeout>>(undefined);
@@ -150,6 +153,11 @@ function Frame({ identity, signOut }: { identity: Identity; signOut: () => void 
         </nav>
         <Caller identity={identity} signOut={signOut} />
         <CutOffBanner />
+        {notice !== undefined && (
+          <p class="sign-in-notice" role="alert">
+            You are signed in, but {notice}.
+          </p>
+        )}
       </header>
       <main>{View !== undefined && <View place={place} />}</main>
       <div class="message" role="status" aria-live="polite">

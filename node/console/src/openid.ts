@@ -67,7 +67,7 @@ const refusalIn = (query: URLSearchParams) =>
   ["error", "error_description"].flatMap((name) => query.get(name) ?? []).join(": ");
 
 /** Changes the issuer's code into a token, and restores the address. */
-export async function comeBack(api: Api): Promise<string> {
+export async function comeBack(api: Api): Promise<{ token: string; notice?: string }> {
   const left = JSON.parse(sessionStorage.getItem(LEFT) ?? "{}") as Partial<Left>;
   const query = returned();
   sessionStorage.removeItem(LEFT);
@@ -79,6 +79,5 @@ export async function comeBack(api: Api): Promise<string> {
     throw ApiError.own("Signing in did not work", reason);
   }
   const json = { issuer: left.issuer, code, code_verifier: left.verifier, redirect_uri: redirectUri() };
-  const { token } = await api.json<{ token: string }>("api/sign-in", { method: "POST", json });
-  return token;
+  return api.json("api/sign-in", { method: "POST", json });
 }

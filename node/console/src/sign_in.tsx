@@ -9,14 +9,17 @@ import { useAction, useResource } from "./ui/resource";
 
 interface Props {
   reason: ApiError;
-  signIn: (token: string) => Promise<void>;
+  signIn: (token: string, notice?: string) => Promise<void>;
 }
 
 export function SignIn({ reason, signIn }: Props) {
   const [token, setToken] = useState("");
   const api = new Api(base(), null);
   const issuers = useResource("issuers", (signal) => api.json<{ issuers: Issuer[] }>("api/sign-in", { signal }));
-  const returning = useAction(async () => signIn(await comeBack(api)));
+  const returning = useAction(async () => {
+    const { token, notice } = await comeBack(api);
+    await signIn(token, notice);
+  });
   const [returns] = useState(isReturning);
   useEffect(() => {
     if (returns) returning.run();

@@ -1,7 +1,7 @@
 //! `kvs login` and `kvs logout` at a mock identity provider.
 
 use std::collections::HashMap;
-use std::io::{BufRead as _, BufReader, Lines, Write as _};
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Child, ChildStderr, Stdio};
 use std::sync::{Arc, Mutex};
 
@@ -13,7 +13,7 @@ use reqwest::Url;
 use serde_json::{Value, json};
 
 use super::pipelines::issuer::{DESCRIPTION, KEYS, MockServer, Signer};
-use crate::support::{Machine, one_line};
+use crate::support::{Machine, one_line, terminal};
 
 type Query = HashMap<String, String>;
 
@@ -37,11 +37,14 @@ impl Setup {
             "jwks_uri": format!("{issuer}{KEYS}"),
             "authorization_endpoint": format!("{issuer}/authorize?redirect_uri=https://other.example&tenant=t"),
             "token_endpoint": format!("{issuer}/token"),
+            "userinfo_endpoint": format!("{issuer}/userinfo"),
         });
         provider.respond_with(DESCRIPTION, &description);
         let exp = SystemClock.now().0 / 1_000 + 300;
-        let claims =
-            json!({ "iss": issuer, "aud": "kvs", "sub": "ann", "groups": ["staff"], "exp": exp });
+        // As with Okta, the groups are not in the ID token.
+        let claims = json!({ "iss": issuer, "aud": "kvs", "sub": "ann", "exp": exp });
+        provider.respond_with("/userinfo", &json!({ "sub": "ann", "groups": ["staff"] }));
+        let nameless = key.token(&json!({ "iss": issuer, "aud": "kvs", "exp": exp }));
         let (id_token, codes) =
             (key.token(&claims), Arc::new(Mutex::new(HashMap::<_, Query>::new())));
         let valid = Arc::clone(&codes);
@@ -52,8 +55,10 @@ impl Setup {
             let fits = |it: Query| {
                 it["code_challenge"] == challenge && it["redirect_uri"] == form["redirect_uri"]
             };
-            if asked.is_some_and(fits) {
-                (200, json!({ "id_token": id_token }))
+            if form["code"] == "nameless" {
+                (200, json!({ "id_token": nameless }))
+            } else if asked.is_some_and(fits) {
+                (200, json!({ "id_token": id_token, "access_token": "opaque" }))
             } else {
                 (400, json!({ "error": "invalid_grant" }))
             }
@@ -69,10 +74,14 @@ impl Setup {
     }
 
     fn begin(&self) -> Login {
+        self.begin_with(Stdio::piped())
+    }
+
+    fn begin_with(&self, input: Stdio) -> Login {
         let mut command = self.laptop.std(["login", &self.url, "--name", "prod", "--no-browser"]);
-        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
+        command.stdin(input).stdout(Stdio::null()).stderr(Stdio::piped());
         let mut child = command.spawn().unwrap();
-        Login { messages: BufReader::new(child.stderr.take().unwrap()).lines(), child }
+        Login { messages: BufReader::new(child.stderr.take().unwrap()), child }
     }
 
     /// Does what a browser does at this address, which then gets this code. Returns where it ends up.
@@ -105,14 +114,14 @@ impl Setup {
 
 struct Login {
     child: Child,
-    messages: Lines<BufReader<ChildStderr>>,
+    messages: BufReader<ChildStderr>,
 }
 
 impl Login {
     /// The next address to open, and the messages before it.
     fn address(&mut self) -> (String, String) {
         let mut before = String::new();
-        for line in self.messages.by_ref().map(Result::unwrap) {
+        for line in (&mut self.messages).lines().map(Result::unwrap) {
             if line.starts_with("  http") {
                 return (line.trim().to_owned(), before);
             }
@@ -127,7 +136,7 @@ impl Login {
 
     fn finish(mut self, code: i32) -> String {
         drop(self.child.stdin.take());
-        let messages: String = self.messages.map(Result::unwrap).collect();
+        let messages: String = self.messages.lines().map(Result::unwrap).collect();
         assert_eq!(self.child.wait().unwrap().code(), Some(code), "{messages}");
         messages
     }
@@ -141,7 +150,11 @@ fn query(address: &str) -> Query {
 async fn a_person_signs_in_with_the_groups_of_the_provider_and_signs_out() {
     let setup = Setup::new().await;
     let (server, laptop) = (&setup.server, &setup.laptop);
+    let explain = || server.run(["explain", "read", "shop/a", "--user", "corp:ann"]);
+    let unknown = explain();
+    assert!(unknown.starts_with("undecided: ") && unknown.ends_with("corp:staff"), "{unknown}");
     assert!(!setup.sign_in().contains("expire soon"));
+    assert!(explain().starts_with("allowed: "));
     let who = setup.whoami();
     assert_eq!(who["scopes"], json!(["read:own", "read:shop"]));
     let id = who["token"].as_str().unwrap();
@@ -192,4 +205,25 @@ async fn a_refused_code_leads_to_another_attempt() {
     login.paste("fresh");
     login.finish(0);
     assert_ne!(setup.saved_token(), before);
+
+    // No further code would help against a fault in the provider's token.
+    let mut login = setup.begin();
+    login.paste("nameless");
+    let messages = login.finish(1);
+    assert!(messages.contains("name no user") && !messages.contains("a new one"), "{messages}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_code_may_be_longer_than_a_line_of_the_terminal() {
+    let setup = Setup::new().await;
+    let (mut keyboard, input) = terminal();
+    let mut login = setup.begin_with(input.into());
+    let code = "x".repeat(5_000);
+    setup.authorize(&login.address().0, &code);
+    // The prompt ends with a colon.
+    login.messages.skip_until(b':').unwrap();
+    // Control-D ends the command if it asks again.
+    write!(keyboard, "{code}\r\x04").unwrap();
+    login.finish(0);
+    assert_eq!(setup.whoami()["user"], "corp:ann");
 }

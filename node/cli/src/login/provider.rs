@@ -4,7 +4,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use kvs_client::{Client, ClientError, ErrorCode, SignInIssuer, SignInRequest};
+use kvs_client::{Client, ClientError, ErrorCode, SignInIssuer, SignInRequest, SignedIn};
 use reqwest::Url;
 use sha2::{Digest as _, Sha256};
 
@@ -58,9 +58,7 @@ pub(super) async fn sign_in(
                 request.code = code;
                 match exchange(node, &request).await {
                     Ok(token) => return Ok(token),
-                    Err(error) if error.code() == Some(ErrorCode::TokenMalformed) => {
-                        error.to_string()
-                    }
+                    Err(error) if may_accept_another_code(&error) => error.to_string(),
                     // The usual advice would be to sign in.
                     Err(error) if error.status() == Some(401) => {
                         return Err(Failure::new(error.to_string()));
@@ -76,8 +74,20 @@ pub(super) async fn sign_in(
     }
 }
 
+/// Whether the provider has refused the code, and not the client. A fault in the provider's token has the same error code,
+/// and every further code would lead to it again.
+fn may_accept_another_code(error: &ClientError) -> bool {
+    let says = |words| error.problem().is_some_and(|problem| problem.detail.contains(words));
+    error.code() == Some(ErrorCode::TokenMalformed)
+        && says("refuses the sign-in")
+        && !says("invalid_client")
+}
+
 async fn exchange(node: &Client, request: &SignInRequest) -> Result<String, ClientError> {
-    let token = node.sign_in(request).await?.token;
+    let SignedIn { token, notice } = node.sign_in(request).await?;
+    if let Some(notice) = notice {
+        output::notice(notice);
+    }
     if login_id(&token).is_none() {
         output::notice(
             "the node refuses writes, so you get the provider's token, which may expire soon",

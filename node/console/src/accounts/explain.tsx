@@ -98,11 +98,13 @@ function Decision({ question, answer }: { question: Question; answer: Explanatio
   const { allowed, user, key, reason, missing_scope: missing } = answer;
   const { identity } = usePage();
   const name = user ?? "The owner of the node";
+  const denial = answer.undecided ? ["warn", "Undecided", "needs a group to"] : ["bad", "Denied", "may not"];
+  const [style, word, verb] = allowed ? ["good", "Allowed", "may"] : denial;
   return (
     <>
       <p class="account-name">
-        <span class={allowed ? "badge good" : "badge bad"}>{allowed ? "Allowed" : "Denied"}</span> <Name>{name}</Name>{" "}
-        {allowed ? "may" : "may not"} {ACTIONS[question.action] ?? question.action}{" "}
+        <span class={`badge ${style}`}>{word}</span> <Name>{name}</Name> {verb}{" "}
+        {ACTIONS[question.action] ?? question.action}{" "}
         <span class="key">
           <Name>{key}</Name>
         </span>

@@ -274,6 +274,11 @@ const EXPLAINED = {
   metadata: "change its permissions",
 };
 
+function Verdict({ answer }: { answer: Explanation }) {
+  if (answer.allowed) return <span class="badge good">Yes</span>;
+  return answer.undecided ? <span class="badge warn">Undecided</span> : <span class="badge bad">No</span>;
+}
+
 function Explain({ path, users }: { path: string; users: User[] }) {
   const { identity } = usePage();
   const [user, setUser] = useState("");
@@ -328,8 +333,7 @@ function Explain({ path, users }: { path: string; users: User[] }) {
       <Failure error={answer.error} />
       {answer.data !== undefined && (
         <p role="status">
-          <span class={answer.data.allowed ? "badge good" : "badge bad"}>{answer.data.allowed ? "Yes" : "No"}</span>{" "}
-          {answer.data.reason}
+          <Verdict answer={answer.data} /> {answer.data.reason}
         </p>
       )}
       <Command lines={lines} />

@@ -1,6 +1,7 @@
 //! External identities: callers with a client certificate or a token of an OIDC issuer. Their rights are
 //! those of the user and groups in this cluster that have the same names.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kvs_core::account::{Directory, KeyId, Rights, User};
@@ -47,6 +48,28 @@ impl Authenticator {
         now: UnixMillis,
     ) -> Result<(UserId, Vec<GroupId>), TokenError> {
         accounts_of(external, &self.directory(), now).map(|(user, groups)| (user.id, groups))
+    }
+
+    /// Whether the user of an identity exists, and has no scope of their own or through a group.
+    pub fn has_no_scopes(&self, external: &ExternalIdentity, now: UnixMillis) -> bool {
+        let directory = self.directory();
+        accounts_of(external, &directory, now)
+            .is_ok_and(|(user, groups)| directory.rights_of(user, &groups).scopes.is_empty())
+    }
+
+    /// The groups of each valid sign-in of a user. Every node has the records of `kvs login`, but knows other credentials
+    /// only once it has verified them itself.
+    pub fn groups_of_sign_ins(&self, user: UserId, now: UnixMillis) -> BTreeSet<Vec<GroupId>> {
+        let verified = self.cache.iter().map(|(_, token)| token.user).filter(|caller| {
+            caller.rights.user == user
+                && (caller.external.is_some() || caller.claims.groups.is_some())
+        });
+        let valid = verified.filter_map(|caller| self.with_current_rights(&caller, now).ok());
+        let mut all: BTreeSet<_> = valid.map(|caller| caller.rights.groups).collect();
+        let directory = self.directory();
+        let recorded = directory.tokens(now).filter(|token| token.user == user);
+        all.extend(recorded.filter_map(|token| token.groups.clone()));
+        all
     }
 
     pub(super) fn external_user(

@@ -9,6 +9,7 @@ mod discovery;
 mod fetch;
 mod issuer;
 mod keys;
+mod person;
 #[cfg(test)]
 mod provider_tests;
 mod review;
@@ -23,15 +24,18 @@ use std::time::Duration;
 use kvs_client::{SignInCode, SignInIssuer};
 use kvs_config::{OidcIssuer, Settings};
 use kvs_core::UnixMillis;
+use kvs_core::account::Name;
 use kvs_core::token::TokenError;
 use kvs_storage::caller::ExternalIdentity;
 use thiserror::Error;
 
 pub use self::fetch::FetchError;
+pub use self::person::Person;
 pub use self::self_check::SelfCheckError;
 use kvs_system::time::Clock;
 
 use self::issuer::Issuer;
+use self::person::UserInfo;
 use self::sign_in::SignIn;
 use crate::auth::AuthError;
 use crate::auth::jwt::Unverified;
@@ -100,25 +104,25 @@ impl Identities {
         offers.into_iter().flatten().collect()
     }
 
-    /// Changes the code of a browser that has signed in into a token that [`Self::authenticate`] accepts.
+    /// Returns the person whose browser has got this code.
     pub async fn sign_in(
         &self,
         code: &SignInCode,
         now: UnixMillis,
-    ) -> Result<String, ExternalAuthError> {
+    ) -> Result<Person, ExternalAuthError> {
         let issuer = self.sign_ins.iter().find(|sign_in| sign_in.issuer == code.issuer);
         let issuer = issuer.ok_or_else(|| TokenError::Issuer(code.issuer.clone()))?;
-        self.token_for(issuer, code, now).await.inspect_err(|error| {
+        self.person_for(issuer, code, now).await.inspect_err(|error| {
             tracing::warn!(issuer = issuer.issuer, %error, "a sign-in failed");
         })
     }
 
-    async fn token_for(
+    async fn person_for(
         &self,
         issuer: &SignIn,
         code: &SignInCode,
         now: UnixMillis,
-    ) -> Result<String, ExternalAuthError> {
+    ) -> Result<Person, ExternalAuthError> {
         let unreachable =
             |reason: String| ExternalAuthError::Unreachable { issuer: code.issuer.clone(), reason };
         let description = issuer.description().await.map_err(unreachable)?;
@@ -131,11 +135,15 @@ impl Identities {
             }
             _ => unreachable(error.to_string()),
         })?;
+        let access_token = tokens.access_token.as_deref();
+        let user_info = UserInfo { sign_in: issuer, description: &description, access_token };
         // The error of the ID token says more: many issuers send access tokens that only they can read.
         let mut first_error = None;
-        for token in tokens.into_candidates() {
-            match self.authenticate(&token, now).await {
-                Ok(_authenticated) => return Ok(token),
+        // Depending on the issuer, the one or the other is for the configured audience.
+        for token in [tokens.id_token.as_deref(), access_token] {
+            let Some(token) = token else { continue };
+            match self.person(token, &user_info, now).await {
+                Ok(person) => return Ok(person),
                 Err(error) => first_error = first_error.or(Some(error)),
             }
         }
@@ -149,14 +157,29 @@ impl Identities {
         now: UnixMillis,
     ) -> Result<Authenticated, ExternalAuthError> {
         let unverified = Unverified::parse(token)?;
+        let issuer = self.issuer_of(&unverified)?;
+        issuer.authenticate(token, unverified, now, self.drift).await
+    }
+
+    fn issuer_of(&self, unverified: &Unverified<'_>) -> Result<&Issuer, TokenError> {
         let name = unverified.issuer()?;
         let entries = || self.issuers.iter().filter(|issuer| issuer.name == name);
         let addressed = entries().find(|issuer| unverified.has_audience(&issuer.audience));
         // Without one, the first entry reports what is wrong with the token.
-        let Some(issuer) = addressed.or_else(|| entries().next()) else {
-            return Err(TokenError::Issuer(name).into());
-        };
-        issuer.authenticate(token, unverified, now, self.drift).await
+        addressed.or_else(|| entries().next()).ok_or_else(|| TokenError::Issuer(name.clone()))
+    }
+
+    /// The groups that follow from the name of a user, as for a `ServiceAccount`.
+    pub fn fixed_groups(&self, user: &Name) -> Option<Vec<Name>> {
+        let accepts_accounts = self.issuers.iter().any(|issuer| issuer.mapping().is_none());
+        issuer::groups_of_account(user.as_str()).filter(|_| accepts_accounts)
+    }
+
+    /// Whether a token of one of the issuers can have this user and this group.
+    pub fn may_name(&self, user: &Name, group: &Name) -> bool {
+        let mut mappings = self.issuers.iter().filter_map(Issuer::mapping);
+        mappings
+            .any(|mapping| mapping.groups.is_some() && mapping.owns(user) && mapping.owns(group))
     }
 
     /// Whether the issuer of this name is configured.

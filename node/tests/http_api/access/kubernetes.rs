@@ -115,6 +115,8 @@ async fn groups_of_service_accounts_map_to_groups() {
         let group = json!({ "name": group, "scopes": [scope] }).to_string();
         pod.node.as_root("POST /api/groups", group).await.expect(201);
     }
+    let line = format!("GET /api/explain?key=home/x&action=read&user={CART}");
+    assert_eq!(pod.node.as_root(&line, "").await.expect(200).json()["allowed"], true);
     let whoami = pod.node.call(&pod.token(&json!({})), "GET /api/whoami", "").await.expect(200);
     let scopes = whoami.json()["scopes"].clone();
     assert_eq!(scopes.as_array().unwrap().len(), 3, "{scopes}");

@@ -14,6 +14,7 @@ use crate::access::issuer::{DESCRIPTION, KEYS, MockServer, ReceivedRequest, Sign
 use crate::harness::{Response, START};
 
 const SECRET: &str = "s3~cr.et+/=";
+const USER_INFO: &str = "/userinfo";
 const IN_FORM_OR_HEADER: [&str; 2] = ["client_secret_post", "client_secret_basic"];
 
 /// The status, `error` and `error_description` of a refusal.
@@ -32,6 +33,15 @@ impl Provider {
         methods: &[&str],
         check_client: fn(&ReceivedRequest) -> Option<Refusal>,
     ) -> Self {
+        Self::with_claims(methods, check_client, json!({ "groups": ["staff", "absent"] })).await
+    }
+
+    /// Its ID token has these claims besides the required ones.
+    async fn with_claims(
+        methods: &[&str],
+        check_client: fn(&ReceivedRequest) -> Option<Refusal>,
+        mut claims: Value,
+    ) -> Self {
         let (issuer, tokens) = (MockServer::start().await, MockServer::start().await);
         let key = Signer::ec("one");
         issuer.publish_keys(&[&key]);
@@ -41,10 +51,13 @@ impl Provider {
             "authorization_endpoint": format!("{}/authorize", tokens.url),
             "token_endpoint": format!("{}/token", tokens.url),
             "token_endpoint_auth_methods_supported": methods,
+            "userinfo_endpoint": format!("{}{USER_INFO}", tokens.url),
+            "scopes_supported": ["openid", "email", "profile", "groups"],
         });
         issuer.respond_with(DESCRIPTION, &description);
         let expires = START / 1_000 + 3_600;
-        let claims = json!({ "iss": issuer.url, "aud": "kvs", "sub": "ann", "groups": ["staff", "absent"], "exp": expires });
+        let required = json!({ "iss": issuer.url, "aud": "kvs", "sub": "ann", "exp": expires });
+        claims.as_object_mut().unwrap().extend(required.as_object().unwrap().clone());
         let id_token = key.token(&claims);
         tokens.handle("/token", move |request| {
             let form = form(request);
@@ -104,6 +117,7 @@ impl Provider {
             assert_eq!(who.expect(200).json()["user"], "corp:ann");
         }
         node.stop().await;
+        assert_eq!(self.tokens.request_count(USER_INFO), 0, "the ID token has all claims");
         self.tokens.request_count("/token") - before
     }
 
@@ -183,6 +197,91 @@ async fn entra_id_gets_an_origin_only_for_a_single_page_application() {
     .await;
     assert_eq!(other.assert_signs_in(other.public_client()).await, 2);
     assert_eq!(other.assert_signs_in(other.client_with_secret()).await, 2);
+}
+
+/// <https://support.okta.com/help/s/article/Okta-Groups-or-Attribute-Missing-from-Id-Token>
+#[tokio::test]
+async fn okta_has_the_verification_and_the_groups_only_at_its_endpoint_for_user_info() {
+    let okta = Provider::with_claims(&[], |_| None, json!({ "email": "ann" })).await;
+    let describe = |sub: &str| {
+        let claims =
+            json!({ "sub": sub, "email": "ann", "email_verified": true, "groups": ["staff"] });
+        okta.tokens.respond_with(USER_INFO, &claims);
+    };
+    describe("ann");
+    let node =
+        start_with(OidcIssuer { user_claim: Some("email".into()), ..okta.public_client() }).await;
+    let group = json!({ "name": "corp:staff", "scopes": ["write"] });
+    node.as_root("POST /api/groups", group.to_string()).await.expect(201);
+    let offer = node.call("", "GET /api/sign-in", "").await.expect(200).json();
+    assert_eq!(offer["issuers"][0]["scopes"], "openid profile email groups");
+    let hours = async |login: bool| {
+        let signed_in = okta.exchange(&node, "right", login).await.expect(200).json();
+        assert_eq!(signed_in["notice"], Value::Null);
+        let who = node.call(signed_in["token"].as_str().unwrap(), "GET /api/whoami", "").await;
+        let who = who.expect(200).json();
+        assert_eq!(who["scopes"], json!(["read", "write"]));
+        (who["expires"].as_u64().unwrap() - START) / 3_600_000
+    };
+    assert_eq!((hours(false).await, hours(true).await), (1, 12));
+    assert_eq!(okta.tokens.requests().pop().unwrap().authorization, "Bearer opaque");
+    node.as_root("POST /cluster/mode", r#"{"mode":"read_only"}"#).await.expect(200);
+    assert_eq!((hours(false).await, hours(true).await), (1, 1));
+
+    describe("ben");
+    let problem = okta.sign_in(&node, "right").await.expect(503).json();
+    assert!(problem["detail"].as_str().unwrap().contains("another user"), "{problem}");
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_person_learns_why_they_have_no_groups() {
+    for (claims, cause) in [
+        (json!({}), "status 404"),
+        (json!({ "_claim_names": { "groups": "src1" } }), "too many"),
+        (json!({ "groups": ["absent"] }), "corp:ann has no scopes"),
+    ] {
+        let provider = Provider::with_claims(&[], |_| None, claims).await;
+        let node =
+            SecuredNode::with(|settings| settings.oidc = vec![provider.public_client()]).await;
+        node.as_root("POST /api/users", r#"{"name":"corp:ann"}"#).await.expect(201);
+        let signed_in = provider.sign_in(&node, "right").await.expect(200).json();
+        assert!(signed_in["notice"].as_str().unwrap().contains(cause), "{cause}");
+        node.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn explain_counts_the_groups_of_valid_sign_ins() {
+    let provider = Provider::start(&[], |_| None).await;
+    let node = start_with(provider.public_client()).await;
+    for (name, scope) in [("corp:staff", "write:a"), ("corp:others", "write:b"), ("local", "write")]
+    {
+        let group = json!({ "name": name, "scopes": [scope] });
+        node.as_root("POST /api/groups", group.to_string()).await.expect(201);
+    }
+    let explain = async |key: &str| {
+        let line = format!("GET /api/explain?key={key}&action=create&user=corp:ann");
+        let answer = node.as_root(&line, "").await.expect(200).json();
+        (answer["allowed"] == true, answer["undecided"] == true)
+    };
+    let (allowed, undecided, denied) = ((true, false), (false, true), (false, false));
+    assert_eq!((explain("a").await, explain("c").await), (undecided, denied));
+
+    // The token of a login has a record, so it counts before its first use.
+    let token = provider.login(&node).await;
+    assert_eq!((explain("a").await, explain("b").await), (allowed, denied));
+    node.call(&token, "DELETE /api/sign-in", "").await.expect(204);
+    assert_eq!(explain("a").await, undecided);
+
+    let in_console = provider.sign_in(&node, "right").await.expect(200).json();
+    node.call(in_console["token"].as_str().unwrap(), "GET /api/whoami", "").await.expect(200);
+    assert_eq!(explain("a").await, allowed);
+    node.as_root("PATCH /api/users/corp:ann", r#"{"disabled":true,"scopes":["write"]}"#)
+        .await
+        .expect(200);
+    assert_eq!(explain("a").await, denied);
+    node.stop().await;
 }
 
 #[tokio::test]

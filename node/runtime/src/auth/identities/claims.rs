@@ -64,6 +64,25 @@ impl Claims {
         Ok(period)
     }
 
+    /// Adds the claims that the issuer names elsewhere for the same user. Those of the token take precedence.
+    pub(super) fn complete(&mut self, mut further: Self) {
+        // A verification counts only for the address that it came with.
+        match self.text("email") {
+            None => _ = self.0.remove("email_verified"),
+            own if own != further.text("email") => _ = further.0.remove("email_verified"),
+            Some(_) => {}
+        }
+        for (name, value) in further.0 {
+            if self.lacks(&name) {
+                self.0.insert(name, value);
+            }
+        }
+    }
+
+    fn lacks(&self, name: &str) -> bool {
+        self.0.get(name).is_none_or(Value::is_null)
+    }
+
     fn period(&self) -> Result<Period, TokenError> {
         let end = self.time("exp")?.ok_or(TokenError::Malformed("it has no end (exp)"))?;
         let start = self.time("iat")?.max(self.time("nbf")?);
@@ -138,6 +157,25 @@ impl Mapping {
         let user = self.name(user).map_err(unmapped)?;
         let groups = self.groups.as_deref().map(|claim| self.groups(claims, claim));
         Ok((user, groups.unwrap_or_default()))
+    }
+
+    /// Whether a claim that [`Self::apply`] reads is absent.
+    pub(super) fn misses_any(&self, claims: &Claims) -> bool {
+        let verification = (self.user == "email").then_some("email_verified");
+        let groups = self.groups.as_deref().filter(|claim| !claims.is_distributed(claim));
+        [Some(self.user.as_str()), verification, groups]
+            .into_iter()
+            .flatten()
+            .any(|claim| claims.lacks(claim))
+    }
+
+    pub(super) fn has_too_many_groups(&self, claims: &Claims) -> bool {
+        self.groups.as_deref().is_some_and(|claim| claims.is_distributed(claim))
+    }
+
+    /// Whether the issuer can use this local name.
+    pub(super) fn owns(&self, name: &Name) -> bool {
+        name.as_str().strip_prefix(&self.prefix).is_some_and(|text| self.name(text).is_ok())
     }
 
     fn groups(&self, claims: &Claims, claim: &str) -> Vec<Name> {
@@ -282,6 +320,27 @@ mod tests {
         }
         let unmapped = TokenError::Unmapped("a:ann\n".to_owned());
         assert_eq!(of(r#"{"email":"ann\n"}"#), Err(unmapped));
+    }
+
+    #[test]
+    fn further_claims_fill_gaps_and_verify_only_their_own_address() {
+        let mapping = mapping("a:", "email", &[]);
+        let verified = r#"{"email":"ann","email_verified":true,"groups":["x"]}"#;
+        let unverified = r#"{"email":"ann","groups":["x"]}"#;
+        for (token, further, groups) in [
+            ("{}", verified, Some(1)),
+            (r#"{"email":"ann","groups":null}"#, verified, Some(1)),
+            (r#"{"email":"ann","groups":[]}"#, verified, Some(0)),
+            (r#"{"email":"ann","email_verified":false}"#, verified, None),
+            (r#"{"email":"root"}"#, verified, None),
+            (r#"{"email_verified":true}"#, unverified, None),
+        ] {
+            let mut all = claims(token);
+            assert!(mapping.misses_any(&all), "{token}");
+            all.complete(claims(further));
+            assert_eq!(mapping.apply(&all).ok().map(|names| names.1.len()), groups, "{token}");
+        }
+        assert!(!mapping.misses_any(&claims(verified)));
     }
 
     #[test]

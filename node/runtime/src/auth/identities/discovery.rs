@@ -20,6 +20,8 @@ pub(super) struct Description {
     token_endpoint: String,
     #[serde(default)]
     token_endpoint_auth_methods_supported: Vec<String>,
+    userinfo_endpoint: Option<String>,
+    scopes_supported: Option<Vec<String>>,
 }
 
 impl Description {
@@ -43,14 +45,30 @@ impl Description {
     }
 
     /// The address that changes codes into tokens. It may be on another host, as with Google and Cognito, since a token
-    /// from there counts only if the issuer's keys verify it. Only an issuer without TLS, which is on this machine, may name
-    /// an address without TLS, also on this machine.
+    /// from there counts only if the issuer's keys verify it.
     pub(super) fn tokens(&self) -> Result<Url, FetchError> {
-        let found = &self.token_endpoint;
+        self.protected(&self.token_endpoint)
+    }
+
+    /// The address that returns the claims for an access token, if the issuer has one.
+    pub(super) fn user_info(&self) -> Result<Option<Url>, FetchError> {
+        let found = self.userinfo_endpoint.as_deref().filter(|found| !found.is_empty());
+        found.map(|found| self.protected(found)).transpose()
+    }
+
+    /// Whether any client may request the scope `groups`, without which Okta and Dex name none. An unknown scope fails a
+    /// sign-in. Keycloak, whose issuers are realms, also lists the scopes that only other clients may request.
+    pub(super) fn offers_groups(&self) -> bool {
+        let mut scopes = self.scopes_supported.iter().flatten();
+        scopes.any(|scope| scope == "groups") && !self.issuer.contains("/realms/")
+    }
+
+    /// Only an issuer without TLS, which is on this machine, may name an address without TLS, also on this machine.
+    fn protected(&self, found: &str) -> Result<Url, FetchError> {
         let is_weaker = self.issuer.starts_with("https:") && !found.starts_with("https:");
         if is_weaker || check_address(found).is_err() {
             let url = url_of(&self.issuer);
-            return Err(FetchError::TokensUnprotected { url, found: found.clone() });
+            return Err(FetchError::TokensUnprotected { url, found: found.to_owned() });
         }
         address(found)
     }
@@ -103,9 +121,24 @@ mod tests {
             (google, "file:///token", false),
             (google, "", false),
         ] {
-            let fields = json!({ "issuer": issuer, "jwks_uri": "", "token_endpoint": endpoint });
+            let fields = json!({ "issuer": issuer, "jwks_uri": "", "token_endpoint": endpoint, "userinfo_endpoint": endpoint });
             let description: Description = serde_json::from_value(fields).unwrap();
             assert_eq!(description.tokens().is_ok(), is_used, "{endpoint}");
+            assert_eq!(matches!(description.user_info(), Ok(Some(_))), is_used, "{endpoint}");
+        }
+    }
+
+    #[test]
+    fn the_scope_for_groups_is_requested_only_where_it_cannot_fail() {
+        for (issuer, scopes, is_offered) in [
+            ("https://example.okta.com", json!(["openid", "groups"]), true),
+            ("https://example.okta.com/oauth2/default", json!(["openid"]), false),
+            ("https://keycloak.example/realms/corp", json!(["openid", "groups"]), false),
+            ("https://login.example", json!(null), false),
+        ] {
+            let fields = json!({ "issuer": issuer, "jwks_uri": "", "scopes_supported": scopes });
+            let description: Description = serde_json::from_value(fields).unwrap();
+            assert_eq!(description.offers_groups(), is_offered, "{issuer}");
         }
     }
 }

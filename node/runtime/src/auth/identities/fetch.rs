@@ -77,6 +77,8 @@ pub enum FetchError {
     Elsewhere { url: String, found: String },
     #[error("{url} names {found:?} as the address for tokens, which does not use HTTPS")]
     TokensUnprotected { url: String, found: String },
+    #[error("{0} describes another user than the one who has signed in")]
+    AnotherUser(String),
 }
 
 /// Sends requests to one server.
@@ -97,6 +99,17 @@ impl Fetcher {
     ) -> Result<T, FetchError> {
         let client = self.client(url).await?;
         self.ask(url, client.get(url.clone()), what).await
+    }
+
+    /// As [`Self::get`], with the access token of a user.
+    pub(super) async fn get_as<T: DeserializeOwned>(
+        &self,
+        url: &Url,
+        token: &str,
+        what: &'static str,
+    ) -> Result<T, FetchError> {
+        let request = self.client(url).await?.get(url.clone()).bearer_auth(token);
+        self.ask(url, request, what).await
     }
 
     pub(super) async fn post<T: DeserializeOwned>(

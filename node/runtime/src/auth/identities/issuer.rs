@@ -85,6 +85,25 @@ impl Issuer {
         }
     }
 
+    /// `None` for Kubernetes.
+    pub(super) const fn mapping(&self) -> Option<&Mapping> {
+        match &self.method {
+            Method::Claims(_, mapping) => Some(mapping),
+            Method::Accounts(_) | Method::Review(_) => None,
+        }
+    }
+
+    /// Verifies the signature of a token from a sign-in. Its claims are not checked yet.
+    pub(super) async fn claims_of_person(
+        &self,
+        unverified: Unverified<'_>,
+    ) -> Result<(Claims, &Mapping), ExternalAuthError> {
+        let Method::Claims(keys, mapping) = &self.method else {
+            return Err(TokenError::Malformed("it is for Kubernetes").into());
+        };
+        Ok((self.verify(keys, unverified).await?, mapping))
+    }
+
     /// Returns the user of a token that names this issuer.
     pub(super) async fn authenticate(
         &self,
@@ -139,7 +158,7 @@ impl Issuer {
         Ok(unverified.verify(known.find(kid).ok_or_else(unknown)?)?)
     }
 
-    fn unreachable(&self, error: &FetchError) -> ExternalAuthError {
+    pub(super) fn unreachable(&self, error: &FetchError) -> ExternalAuthError {
         ExternalAuthError::Unreachable { issuer: self.name.clone(), reason: error.to_string() }
     }
 }
@@ -148,18 +167,19 @@ impl Issuer {
 fn service_account(claims: &Claims) -> Result<(Name, Vec<Name>), TokenError> {
     let no_account = || TokenError::Malformed("it is not of a ServiceAccount");
     let user = claims.text("sub").ok_or_else(no_account)?;
-    let (namespace, name) = user
-        .strip_prefix(ACCOUNT)
-        .and_then(|account| account.split_once(':'))
-        .filter(|(namespace, name)| !namespace.is_empty() && !name.is_empty())
-        .ok_or_else(no_account)?;
-    if name.contains(':') {
-        return Err(no_account());
-    }
-    let groups = [ACCOUNTS.to_owned(), format!("{ACCOUNTS}:{namespace}")];
-    let groups = groups.iter().filter_map(|group| group.parse().ok()).collect();
+    let groups = groups_of_account(user).ok_or_else(no_account)?;
     let user = user.parse().map_err(|_no_name| TokenError::Unmapped(user.to_owned()))?;
     Ok((user, groups))
+}
+
+/// `None` if the user is no `ServiceAccount`.
+pub(super) fn groups_of_account(user: &str) -> Option<Vec<Name>> {
+    let (namespace, name) = user.strip_prefix(ACCOUNT)?.split_once(':')?;
+    if namespace.is_empty() || name.is_empty() || name.contains(':') {
+        return None;
+    }
+    let groups = [ACCOUNTS.to_owned(), format!("{ACCOUNTS}:{namespace}")];
+    Some(groups.iter().filter_map(|group| group.parse().ok()).collect())
 }
 
 #[cfg(test)]

@@ -32,8 +32,10 @@ pub(super) struct SignIn {
     secret: Option<Secret>,
     /// Whether the issuer has asked for the second way to identify the client, see [`ClientProof`].
     prefers_second: AtomicBool,
-    scopes: String,
-    fetcher: Fetcher,
+    /// The configured scopes.
+    scopes: Option<String>,
+    needs_groups: bool,
+    pub(super) fetcher: Fetcher,
     clock: Arc<dyn Clock>,
     /// When the description was requested, and the result.
     cached: Mutex<Option<(Duration, Result<Description, String>)>>,
@@ -97,15 +99,8 @@ impl<'a> ClientProof<'a> {
 /// The response of a token endpoint.
 #[derive(Debug, Deserialize)]
 pub(super) struct Tokens {
-    id_token: Option<String>,
-    access_token: Option<String>,
-}
-
-impl Tokens {
-    /// Depending on the issuer, the one or the other is for the configured audience.
-    pub(super) fn into_candidates(self) -> impl Iterator<Item = String> {
-        self.id_token.into_iter().chain(self.access_token)
-    }
+    pub(super) id_token: Option<String>,
+    pub(super) access_token: Option<String>,
 }
 
 impl SignIn {
@@ -117,7 +112,8 @@ impl SignIn {
             client_id: issuer.client_id.clone()?,
             secret: issuer.client_secret_file.clone().map(Secret::File).or_else(variable),
             prefers_second: AtomicBool::new(false),
-            scopes: issuer.scopes.clone().unwrap_or_else(|| DEFAULT_SCOPES.to_owned()),
+            scopes: issuer.scopes.clone(),
+            needs_groups: issuer.groups_claim.is_some(),
             fetcher: Fetcher { ca_file: issuer.ca_file.clone(), token_file: None },
             clock: clock.clone(),
             cached: Mutex::default(),
@@ -127,11 +123,12 @@ impl SignIn {
     /// What a browser needs to know. `None` while the issuer is unreachable.
     pub(super) async fn offer(&self) -> Option<SignInIssuer> {
         let description = self.description().await.ok()?;
+        let groups = if self.needs_groups && description.offers_groups() { " groups" } else { "" };
         Some(SignInIssuer {
             issuer: self.issuer.clone(),
             authorization_endpoint: description.authorization_endpoint,
             client_id: self.client_id.clone(),
-            scopes: self.scopes.clone(),
+            scopes: self.scopes.clone().unwrap_or_else(|| format!("{DEFAULT_SCOPES}{groups}")),
         })
     }
 

@@ -1,8 +1,11 @@
 //! `/api/sign-in`: how people sign in to the web console and the command line at an issuer of OpenID Connect.
 
+use std::time::Duration;
+
 use kvs_client::{SignInCode, SignInRequest, SignIns, SignedIn};
-use kvs_runtime::auth::identities::ExternalAuthError;
+use kvs_runtime::auth::identities::{ExternalAuthError, Person};
 use kvs_runtime::node::accounts::AccountAdmin;
+use kvs_storage::caller::ExternalIdentity;
 
 use super::admin;
 use crate::http::handler::json_body;
@@ -34,10 +37,10 @@ pub(crate) async fn exchange(call: Call) -> HandlerResult {
     let count = |problem: &Problem| {
         rate_limit::count_credentials(&call.node, Transport::Network(call.client), None, problem);
     };
-    json(&SignedIn { token: token_for(&call, request).await.inspect_err(count)? })
+    json(&sign_in(&call, request).await.inspect_err(count)?)
 }
 
-async fn token_for(call: &Call, request: SignInRequest) -> Result<String, Problem> {
+async fn sign_in(call: &Call, request: SignInRequest) -> Result<SignedIn, Problem> {
     let SignInRequest { issuer, code, code_verifier, redirect_uri, login } = request;
     let code = SignInCode { issuer, code, code_verifier, redirect_uri };
     let (node, authenticator) = (&call.node, call.database().authenticator());
@@ -46,14 +49,34 @@ async fn token_for(call: &Call, request: SignInRequest) -> Result<String, Proble
         ExternalAuthError::Invalid(error) => Denial::Token(error).into(),
         ExternalAuthError::Unreachable { reason, .. } => Problem::SignInFailed(reason),
     };
-    let token = node.identities().sign_in(&code, now).await.map_err(problem)?;
+    let Person { identity, token, notice } =
+        node.identities().sign_in(&code, now).await.map_err(problem)?;
+    let notice = notice
+        .or_else(|| authenticator.has_no_scopes(&identity, now).then(|| no_scopes(&identity)));
     // People must be able to sign in to a node that refuses writes, for example to repair it.
-    if !login || !authenticator.is_ready() || check_writable(node).is_err() {
-        return Ok(token);
+    let is_login = login && authenticator.is_ready() && check_writable(node).is_ok();
+    if let Some(token) = token.filter(|_| !is_login) {
+        return Ok(SignedIn { token, notice });
     }
-    let identity = node.identities().authenticate(&token, now).await.map_err(problem)?;
-    let (user, groups) = authenticator.ids_of(&identity.external, now).map_err(Denial::Token)?;
-    Ok(AccountAdmin::login_token(node, user, groups).await?.token)
+    if !authenticator.is_ready() {
+        return Err(Error::AccountsNotLoaded.into());
+    }
+    let (user, groups) = authenticator.ids_of(&identity, now).map_err(Denial::Token)?;
+    let token = if is_login {
+        AccountAdmin::login_token(node, user, groups).await?.token
+    } else {
+        let left = Duration::from_millis(identity.period.end.millis().0.saturating_sub(now.0));
+        AccountAdmin::stand_in_token(node, user, groups, left).await?
+    };
+    Ok(SignedIn { token, notice })
+}
+
+fn no_scopes(identity: &ExternalIdentity) -> String {
+    let groups = if identity.groups.is_empty() { "no groups" } else { "no group that has any" };
+    format!(
+        "{} has no scopes in this store, and the identity provider names {groups}",
+        identity.user
+    )
 }
 
 pub(crate) fn describe_exchange(operation: Description) -> Description {
