@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use kvs_core::UserId;
 use kvs_core::rate_limit::{RateLimit, RateLimitExceeded, RateLimitStatus};
 use kvs_runtime::auth::rate_limiter::{RateLimitKey, RequestKind};
 use kvs_runtime::node::Node;
@@ -50,6 +51,14 @@ const fn describe(kind: RequestKind) -> &'static str {
 }
 
 impl Context {
+    /// Counts a token of this store that a user gets by signing in.
+    pub(crate) fn count_login(&self, user: UserId) -> Result<(), Error> {
+        let admitted = self.node.identities().admit_login(user);
+        admitted.map_err(|(limit, exceeded)| {
+            TooManyRequests::new("sign-ins of this user", limit, exceeded).into()
+        })
+    }
+
     /// Counts the items of a request, and returns what is left of the limit. After an error, no item may be carried out.
     pub(crate) fn count_items(
         &self,

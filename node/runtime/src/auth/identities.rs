@@ -9,6 +9,7 @@ mod discovery;
 mod fetch;
 mod issuer;
 mod keys;
+mod login_limit;
 mod person;
 #[cfg(test)]
 mod provider_tests;
@@ -23,9 +24,10 @@ use std::time::Duration;
 
 use kvs_client::{SignInCode, SignInIssuer};
 use kvs_config::{OidcIssuer, Settings};
-use kvs_core::UnixMillis;
 use kvs_core::account::Name;
+use kvs_core::rate_limit::{RateLimit, RateLimitExceeded};
 use kvs_core::token::TokenError;
+use kvs_core::{UnixMillis, UserId};
 use kvs_storage::caller::ExternalIdentity;
 use thiserror::Error;
 
@@ -35,6 +37,7 @@ pub use self::self_check::SelfCheckError;
 use kvs_system::time::Clock;
 
 use self::issuer::Issuer;
+use self::login_limit::LoginLimit;
 use self::person::UserInfo;
 use self::sign_in::SignIn;
 use crate::auth::AuthError;
@@ -77,6 +80,7 @@ pub struct Identities {
     issuers: Vec<Issuer>,
     /// Those where people can sign in.
     sign_ins: Vec<SignIn>,
+    login_limit: LoginLimit,
     /// How far their clocks may differ.
     drift: Duration,
 }
@@ -89,7 +93,12 @@ impl Identities {
         let kubernetes = Issuer::kubernetes(&settings.kubernetes, clock);
         let issuers = oidc.chain(kubernetes).collect();
         let sign_ins = settings.oidc.iter().filter_map(|issuer| SignIn::new(issuer, clock));
-        Self { issuers, sign_ins: sign_ins.collect(), drift: settings.max_clock_drift.into() }
+        Self {
+            issuers,
+            sign_ins: sign_ins.collect(),
+            login_limit: LoginLimit::new(clock),
+            drift: settings.max_clock_drift.into(),
+        }
     }
 
     /// The names of the issuers whose keys could not be fetched lately.
@@ -115,6 +124,11 @@ impl Identities {
         self.person_for(issuer, code, now).await.inspect_err(|error| {
             tracing::warn!(issuer = issuer.issuer, %error, "a sign-in failed");
         })
+    }
+
+    /// Counts a token of this store that a user gets by signing in.
+    pub fn admit_login(&self, user: UserId) -> Result<(), (RateLimit, RateLimitExceeded)> {
+        self.login_limit.admit(user)
     }
 
     async fn person_for(

@@ -62,6 +62,7 @@ async fn sign_in(call: &Call, request: SignInRequest) -> Result<SignedIn, Proble
         return Err(Error::AccountsNotLoaded.into());
     }
     let (user, groups) = authenticator.ids_of(&identity, now).map_err(Denial::Token)?;
+    call.count_login(user)?;
     let token = if is_login {
         AccountAdmin::login_token(node, user, groups).await?.token
     } else {
@@ -84,7 +85,7 @@ pub(crate) fn describe_exchange(operation: Description) -> Description {
         .summary("Changes the code of an issuer into a token")
         .takes_json::<SignInRequest>()
         .answers::<SignedIn>(200, "The token.")
-        .refuses(&[401, 422, 503])
+        .refuses(&[401, 422, 429, 503])
 }
 
 /// `DELETE /api/sign-in`. It needs no scope. Other tokens may be shared, so they cannot end themselves.
