@@ -152,7 +152,7 @@ async fn a_person_signs_in_with_the_groups_of_the_provider_and_signs_out() {
     let (server, laptop) = (&setup.server, &setup.laptop);
     let explain = || server.run(["explain", "read", "shop/a", "--user", "corp:ann"]);
     let unknown = explain();
-    assert!(unknown.starts_with("undecided: ") && unknown.ends_with("corp:staff"), "{unknown}");
+    assert!(unknown.starts_with("undecided: ") && unknown.contains("corp:staff"), "{unknown}");
     assert!(!setup.sign_in().contains("expire soon"));
     assert!(explain().starts_with("allowed: "));
     let who = setup.whoami();

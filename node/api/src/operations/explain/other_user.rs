@@ -27,8 +27,7 @@ pub(super) fn explain(
     let Prospects { own, signed_in, possible } = Prospects::of(context, user);
     let without_issuer = answer(own.clone());
     if user.disabled {
-        let (rule, reason) = ("disabled".to_owned(), "the user is disabled".to_owned());
-        return Explanation { allowed: false, rule, reason, missing_scope: None, ..without_issuer };
+        return disabled(without_issuer);
     }
     let undecided = signed_in.is_empty();
     let mut answers: Vec<_> = signed_in.into_iter().map(&answer).collect();
@@ -54,6 +53,16 @@ pub(super) fn explain(
         best.reason
     );
     Explanation { reason, undecided, ..best }
+}
+
+/// The answer for a disabled user. A rule that denies the action would still do so once they are enabled, so it is kept.
+fn disabled(if_enabled: Explanation) -> Explanation {
+    let (rule, reason) = if if_enabled.allowed {
+        ("disabled".to_owned(), "the user is disabled".to_owned())
+    } else {
+        (if_enabled.rule.clone(), format!("{}, and the user is disabled", if_enabled.reason))
+    };
+    Explanation { allowed: false, rule, reason, ..if_enabled }
 }
 
 /// The rights that a user has or may get.
