@@ -280,5 +280,6 @@ fn the_lifetime_of_a_token_is_readable() {
     wait::block_until("the token expires", || whoami(&brief).try_success().is_err());
     one_line(&whoami(&brief), ["the token expired at 20", ".000Z"]);
     let explained = machine.kvs(["explain", "write", "a/", "--user", "till"]).assert().success();
-    one_line(&explained, ["identity provider"]);
+    assert_eq!(stdout(&explained), "denied: the scope write on this key is missing\n");
+    assert_eq!(stderr(&explained), "", "a store without an identity provider needs no caveat");
 }
