@@ -255,6 +255,9 @@ pub struct Explanation {
     /// The scope that the user lacks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing_scope: Option<String>,
+    /// Whether the answer depends on the groups of an identity provider, which the node does not know for this user now.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub undecided: bool,
 }
 
 /// The response of `GET /api/sign-in`: where people can sign in to the web console.
@@ -329,8 +332,12 @@ impl fmt::Debug for SignInRequest {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SignedIn {
-    /// The token of the issuer, or with `login` one of this store, to send as `Authorization: Bearer TOKEN`.
+    /// The token to send as `Authorization: Bearer TOKEN`. It is from this store with `login`, or if the issuer's token lacks
+    /// claims.
     pub token: String,
+    /// Why the person may lack rights that they expect.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notice: Option<String>,
 }
 
 impl fmt::Debug for SignedIn {

@@ -98,6 +98,7 @@ impl Prospects {
 fn with_groups(mut rights: Rights, groups: &[Group]) -> Rights {
     for group in groups {
         rights.groups.push(group.id);
+        rights.group_tags.push(kvs_core::access::group_tag(&group.name));
         rights.scopes = rights.scopes.union(&group.scopes);
     }
     rights
