@@ -41,9 +41,9 @@ mod tests;
 pub use self::deployment::MAX_NAME_BYTES;
 pub use self::{
     account::{
-        CreatedToken, Explanation, Group, GroupMember, GroupPatch, GroupReference, KeyRotation,
-        NewAccount, NewToken, RevokedTokens, RotateKeys, RotatedKeys, SignInCode, SignInIssuer,
-        SignInRequest, SignIns, SignedIn, Token, TokenKey, User, UserPatch, WhoAmI,
+        CreatedToken, Descendant, Explanation, Group, GroupMember, GroupPatch, GroupReference,
+        KeyRotation, NewAccount, NewToken, RevokedTokens, RotateKeys, RotatedKeys, SignInCode,
+        SignInIssuer, SignInRequest, SignIns, SignedIn, Token, TokenKey, User, UserPatch, WhoAmI,
     },
     audit::{AcknowledgeRequest, AcknowledgedRewrite, AuditEntry, AuditHead, AuditPage, AuditPeer},
     backup::{Backup, BackupFailure, BackupProgress, BackupStarted, BackupStatus, Backups},

@@ -1,5 +1,8 @@
 //! `kvs token`.
 
+mod revoke;
+mod root;
+
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
@@ -7,14 +10,12 @@ use kvs_client::{Client, KeyRotation, NewToken, RotateKeys, Token, WhoAmI};
 use kvs_system::config::{self, DEFAULT_FILE, Environment};
 use kvs_types::name::ROOT_USER;
 use reqwest::Method;
-use tokio::time::timeout;
 
+use self::revoke::Revoke;
 use crate::accounts::ChangeTarget;
-use crate::acks::STATUS_TIMEOUT;
-use crate::id_prefix::IdPrefix;
 use crate::local_nodes::LocalNodes;
 use crate::remote::Remote;
-use crate::{CommandResult, Failure, format, output, release};
+use crate::{CommandResult, Failure, format, output};
 
 /// Create, list and revoke tokens.
 ///
@@ -43,7 +44,6 @@ enum Action {
     Whoami(WhoAmIArguments),
     /// List valid tokens, with their effective scopes and their last use
     List(List),
-    /// Revoke a token, or all tokens of a user
     Revoke(Revoke),
     RotateKey(RotateKey),
 }
@@ -51,7 +51,8 @@ enum Action {
 /// Create a token and print it
 ///
 /// With --root, the token is for the user root, who has all rights. This requires that you own the data of a node on
-/// this machine.
+/// this machine. If root was disabled, deleted or has lost rights, the command restores that user, but none of its
+/// earlier tokens.
 #[derive(Debug, Args)]
 struct Create {
     /// User to create the token for [default: you]
@@ -92,20 +93,6 @@ struct List {
     remote: Remote,
 }
 
-#[derive(Debug, Args)]
-struct Revoke {
-    /// ID of the token, from `kvs token list`
-    #[arg(required_unless_present = "user")]
-    id: Option<IdPrefix>,
-
-    /// Revoke all of this user's tokens, including unlisted ones
-    #[arg(long, conflicts_with = "id")]
-    user: Option<String>,
-
-    #[command(flatten)]
-    target: ChangeTarget,
-}
-
 /// Create a new token signing key
 ///
 /// The new key is used once all members have it, or immediately with --revoke-old. Without that option, existing tokens
@@ -144,9 +131,12 @@ impl Create {
             self.user = Some(ROOT_USER.to_owned());
             self.select_local_node(environment)?;
         }
-        let Self { user, scopes, ttl, target, .. } = self;
+        let Self { user, scopes, ttl, target, root } = self;
         let scopes = (!scopes.is_empty()).then_some(scopes);
         let client = target.client(environment).await?;
+        if root {
+            root::restore(&client).await?;
+        }
         let has_user = user.is_some();
         let is_lasting = ttl.as_deref() == Some("never");
         let created = client.create_token(&NewToken { user, scopes, ttl }).await;
@@ -201,73 +191,13 @@ impl RotateKey {
             ));
         }
         let older = if revoke_old {
-            "are refused. Edges log in again by themselves; to lock one out, delete its user"
+            "and unused invitations are refused. Edges log in again by themselves; to lock one out, revoke the \
+             tokens of its user"
         } else {
             "stay valid"
         };
         output::notice(format_args!("Existing tokens {older}. The id of the new key:"));
         output::line(&rotated.kid)
-    }
-}
-
-impl Revoke {
-    async fn run(self, environment: &Environment) -> CommandResult {
-        let client = self.target.client(environment).await?;
-        match &self.id {
-            Some(id) => self.revoke_one(&client, id).await,
-            None => self.revoke_all(&client, self.user.as_deref().unwrap_or_default()).await,
-        }
-    }
-
-    async fn revoke_all(&self, client: &Client, user: &str) -> CommandResult {
-        let result = client.revoke_tokens_of(user).await?;
-        self.target.acks.note_other_sites(client).await;
-        if !result.issued_for.is_empty() {
-            output::notice(format_args!(
-                "{user} has created tokens for other users, which stay valid: {}. If a token of {user} was stolen, \
-                 repeat this command for each of them.",
-                format::names(&result.issued_for)
-            ));
-        }
-        note_lagging_members(client).await;
-        if self.target.remote.json {
-            return output::json(&result);
-        }
-        let listed = format::counted(result.revoked.len(), "listed token");
-        output::report(format_args!("Revoked {listed} of {user}, and any that are not listed."))
-    }
-
-    async fn revoke_one(&self, client: &Client, id: &IdPrefix) -> CommandResult {
-        let listed = client.tokens(None).await;
-        let (id, is_unlisted) = match id.uuid() {
-            Some(id) => (id, listed.is_ok_and(|tokens| tokens.iter().all(|token| token.id != id))),
-            None => (id.find(listed?.iter().map(|token| token.id)).map_err(Failure::new)?, false),
-        };
-        client.revoke_token(id).await?;
-        self.target.acks.note_other_sites(client).await;
-        // A mistyped id is revoked like any other.
-        if is_unlisted {
-            output::notice(format_args!(
-                "{id} is revoked, but this node had no record of such a token. Check the id."
-            ));
-        }
-        Ok(())
-    }
-}
-
-/// Names the members that still accept some tokens of a user after their revocation. The release of one that cannot be reached
-/// may be unknown.
-async fn note_lagging_members(client: &Client) {
-    release::note_old_members(client, "this revocation").await;
-    let Ok(Ok(status)) = timeout(STATUS_TIMEOUT, client.cluster()).await else { return };
-    let absent = status.peers.iter().filter(|peer| peer.is_joined() && !peer.reachable);
-    let absent: Vec<_> = absent.map(|peer| status.called(peer.id)).collect();
-    if !absent.is_empty() {
-        output::notice(format_args!(
-            "These members cannot be reached, and still accept the tokens: {}. Repeat this command once they are \
-             back, since tokens can be created there until then.",
-            format::names(&absent)
-        ));
     }
 }
 

@@ -12,6 +12,8 @@
 //! _system/revoked/keys/KEY ID            the signing key is revoked, for ever
 //! ```
 //!
+//! One value of UNTIL means that the token's descendants are revoked too: [`Revocation::with_descendants`].
+//!
 //! In a key, `/`, `%`, a leading `_` and non-ASCII characters of a name are percent-encoded.
 //!
 //! If two nodes create a user of the same name at once, both write the same record and one version
@@ -25,6 +27,7 @@
 //! Deleting a user deletes the record *and* revokes the id: if the record comes back, as by a concurrent edit before
 //! format 4, the id stays revoked.
 
+mod ancestry;
 mod directory;
 mod generation;
 mod path;
@@ -36,6 +39,7 @@ mod tests;
 
 use thiserror::Error;
 
+pub use self::ancestry::{Ancestor, TooManyAncestors, ancestors_of_child, with_descendants};
 pub use self::directory::{Directory, Rights};
 pub use self::generation::Generation;
 pub use self::path::{AccountPath, Revocation, Revoked};

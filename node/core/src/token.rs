@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+use crate::account::Ancestor;
 use crate::clock::UnixMillis;
 use crate::id::{GroupId, TokenId, UserId};
 use crate::scope::ScopeSet;
@@ -84,6 +85,9 @@ pub struct Claims {
     /// Only tokens of `kvs login` have this claim: the groups that the issuer named at the sign-in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub groups: Option<Vec<GroupId>>,
+    /// The tokens that this one descends from, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub via: Vec<Ancestor>,
 }
 
 /// What the claims of a token are checked against.

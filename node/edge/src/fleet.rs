@@ -93,7 +93,7 @@ pub struct Enrolment {
     pub used: u32,
     /// When it expires.
     pub expires: u64,
-    /// `open`, `used up`, `expired` or `disabled`.
+    /// `open`, `used up`, `expired`, `disabled` or `revoked`.
     pub state: String,
 }
 

@@ -57,6 +57,7 @@ pub struct Invitation {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub token_file: Option<PathBuf>,
     /// Instead of `token`: the secret of an enrolment file, with which each device registers a `secret` of its own.
+    /// An enrolled device has a ticket here, which admits no other device.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub enrolment: Option<String>,
     /// Gets a new token if the hub refuses the last one. It does not depend on the hub's signing keys.

@@ -182,6 +182,43 @@ fn the_owner_of_the_data_needs_no_token() {
 }
 
 #[test]
+fn a_revocation_lists_and_ends_the_tokens_that_a_leaked_one_has_created() {
+    let node = SecuredNode::new();
+    let root = node.root();
+    node.run(&root, ["user", "create", "app", "--scope", "read"]);
+    let for_app = ["token", "create", "--user", "app", "--ttl", "never"];
+    let unrelated = node.run(&root, for_app);
+    for user in ["ann", "bob"] {
+        node.run(&root, ["user", "create", user, "--scope", "*"]);
+        let leaked = node.run(&root, ["token", "create", "--user", user, "--json"]);
+        let leaked: kvs_client::CreatedToken = serde_json::from_str(&leaked).unwrap();
+        let (created, id) = (node.run(&leaked.token, for_app), leaked.about.id.to_string());
+        let target = if user == "ann" { id.as_str() } else { "--user=bob" };
+        let revoked = node.kvs(&root, ["token", "revoke", target]).assert().success();
+        one_line(&node.kvs(&created, ["token", "whoami"]).assert().code(1), ["was revoked"]);
+        assert!(stderr(&revoked).contains("of app"), "{revoked}");
+    }
+    assert!(node.run(&root, ["token", "revoke", "--user", "root", "--dry-run"]).contains("of app"));
+    node.run(&unrelated, ["token", "whoami"]);
+}
+
+#[test]
+fn the_owner_of_the_data_gets_root_back_but_revives_none_of_its_tokens() {
+    let node = SecuredNode::new();
+    let mut root = node.root();
+    node.run(&root, ["user", "create", "app", "--scope", "read"]);
+    let app = node.run(&root, ["token", "create", "--user", "app"]);
+    for mistake in ["group delete admin", "user disable root", "user delete root"] {
+        node.kvs(&root, []).args(mistake.split(' ')).assert().success();
+        let new = node.machine.run(["token", "create", "--root", "--local", "node1"]);
+        node.kvs(&root, ["token", "whoami"]).assert().code(1);
+        new.trim().clone_into(&mut root);
+        assert!(node.run(&root, ["user", "list"]).contains("app"), "{mistake}");
+    }
+    node.run(&app, ["token", "whoami"]);
+}
+
+#[test]
 fn the_audit_log_names_subjects_and_requires_a_scope() {
     let node = SecuredNode::new();
     let root = node.root();

@@ -92,7 +92,8 @@ async fn a_member_that_missed_a_revocation_ends_the_tokens_and_their_successors_
     let site = Site::new();
     let (clocks, [present, absent]) = two_members(&site).await;
     let [first, second] = [&clocks[0].home, &clocks[1].home];
-    run(first, "user create till --scope read --scope admin:tokens:create");
+    run(first, "user create till --scope *");
+    run(first, "user create other --scope read");
     let lasting = lasting_token(first);
     let stolen = run(first, "token create --user till --ttl 30d");
     until_accepted(&absent, stolen.trim()).await;
@@ -105,14 +106,19 @@ async fn a_member_that_missed_a_revocation_ends_the_tokens_and_their_successors_
     clocks[1].set(20 * DAY);
     let absent = second.start();
     until_accepted(&absent, stolen.trim()).await;
-    let wanted = NewToken { ttl: Some("30d".to_owned()), ..NewToken::default() };
-    let successor = client(&absent, stolen.trim()).create_token(&wanted).await.unwrap();
+    let (thief, mut created) = (client(&absent, stolen.trim()), vec![lasting]);
+    for user in ["till", "other"] {
+        let wanted =
+            NewToken { user: Some(user.to_owned()), scopes: None, ttl: Some("30d".to_owned()) };
+        created.push(thief.create_token(&wanted).await.unwrap());
+    }
     absent.stop().await;
     clocks[0].set(20 * DAY);
     let nodes = [first.start(), second.start()];
     for node in &nodes {
-        until_revoked(node, &successor.token).await;
-        until_revoked(node, &lasting.token).await;
+        for one in &created {
+            until_revoked(node, &one.token).await;
+        }
     }
 }
 

@@ -10,7 +10,8 @@ use uuid::Uuid;
 use super::{Client, add_parameter, with_json};
 use crate::{
     ClientError, CreatedToken, Explanation, Group, GroupMember, GroupPatch, GroupReference,
-    NewAccount, NewToken, Page, RotateKeys, RotatedKeys, Token, TokenKey, User, UserPatch, WhoAmI,
+    NewAccount, NewToken, Page, RevokedTokens, RotateKeys, RotatedKeys, Token, TokenKey, User,
+    UserPatch, WhoAmI,
 };
 
 /// The most items of a page.
@@ -141,14 +142,14 @@ impl Client {
         self.all_pages(url).await
     }
 
-    /// Revokes a token.
+    /// Revokes a token, and all that was created with it.
     pub async fn revoke_token(&self, id: Uuid) -> Result<(), ClientError> {
         let request = self.request(Method::DELETE, self.account_url("tokens", &[&id.to_string()]));
         self.send(request).await.map(drop)
     }
 
-    /// Revokes all tokens of a user, also those that the node has no record of.
-    pub async fn revoke_tokens_of(&self, user: &str) -> Result<crate::RevokedTokens, ClientError> {
+    /// Revokes all tokens of a user, also those that the node has no record of, and all that the user has created.
+    pub async fn revoke_tokens_of(&self, user: &str) -> Result<RevokedTokens, ClientError> {
         self.call(self.request(Method::DELETE, self.account_url("users", &[user, "tokens"]))).await
     }
 
@@ -198,6 +199,28 @@ impl Client {
         let has_body = matches!(method, Method::POST | Method::PUT);
         let request = self.request(method, self.route(path));
         self.call(if has_body { with_json(request, body)? } else { request }).await
+    }
+
+    /// What [`Self::revoke_token`] would end.
+    pub async fn preview_revocation(&self, id: Uuid) -> Result<RevokedTokens, ClientError> {
+        self.preview(self.account_url("tokens", &[&id.to_string()])).await
+    }
+
+    /// What [`Self::revoke_tokens_of`] would end.
+    pub async fn preview_revocation_of(&self, user: &str) -> Result<RevokedTokens, ClientError> {
+        self.preview(self.account_url("users", &[user, "tokens"])).await
+    }
+
+    async fn preview(&self, mut url: Url) -> Result<RevokedTokens, ClientError> {
+        add_parameter(&mut url, "dry_run", Some(true));
+        self.call(self.request(Method::DELETE, url)).await
+    }
+
+    /// Revokes a token, but not what was created with it.
+    pub async fn retire_token(&self, id: Uuid) -> Result<(), ClientError> {
+        let mut url = self.account_url("tokens", &[&id.to_string()]);
+        add_parameter(&mut url, "keep_descendants", Some(true));
+        self.send(self.request(Method::DELETE, url)).await.map(drop)
     }
 
     pub async fn list_route<T: DeserializeOwned>(&self, path: &str) -> Result<Vec<T>, ClientError> {

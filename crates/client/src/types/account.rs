@@ -195,14 +195,31 @@ pub struct KeyRotation {
     pub lasting_tokens: Option<std::collections::BTreeMap<String, u64>>,
 }
 
-/// The result of `DELETE /api/users/{name}/tokens`.
+/// What a revocation has ended, or would end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RevokedTokens {
-    /// The ids of the tokens that the node had records of. All others of the user are revoked too.
+    /// The id of the named token, or the ids of the user's tokens that the node had records of. All others of the user are
+    /// revoked too.
     pub revoked: Vec<Uuid>,
-    /// The other users for whom this user has created tokens. Those tokens stay valid.
+    /// The further credentials that end with these tokens, by user. Nodes before release 0.6 end none, and omit this.
+    #[serde(default)]
+    pub descendants: Vec<Descendant>,
+    /// The users of tokens that stay valid although they may descend from these. Releases before 0.6 have not recorded
+    /// with which token another was created.
     pub issued_for: Vec<String>,
+}
+
+/// A credential that ends with a revoked token.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Descendant {
+    /// `token`, `edge`, `invitation` or `enrolment`.
+    pub kind: String,
+    /// The name of its user, which is also that of an edge or an enrolment.
+    pub user: String,
+    /// The id under which it is revoked.
+    pub id: Uuid,
 }
 
 /// The caller of a request.

@@ -5,6 +5,7 @@
 
 mod access;
 pub(crate) mod delivery;
+mod device;
 pub(crate) mod enrolment;
 pub(crate) mod invite;
 pub(crate) mod login;

@@ -1,15 +1,16 @@
 // The tokens of all users, or of one. The node stores only their ids.
 import { useState } from "preact/hooks";
-import type { Token } from "../api/types";
+import type { RevokedTokens, Token } from "../api/types";
 import { may } from "../identity";
 import { placeLink } from "../router";
 import { usePage } from "../ui/context";
 import { PagedTable, usePages } from "../ui/pages";
-import { Empty, Name, Time } from "../ui/parts";
+import { Empty, Failure, Name, Time } from "../ui/parts";
+import { useResource } from "../ui/resource";
 import { AccountName } from "./members";
 import { CreateToken } from "./new_token";
 import { OperationCommand, OperationDialog } from "./operation_parts";
-import { listTokens, revokeToken } from "./operations";
+import { listTokens, revokeToken, send } from "./operations";
 import { ScopeWords } from "./scope_words";
 
 const expiry = (token: Token) => (token.lasting ? null : token.expires);
@@ -79,13 +80,20 @@ export function TokensPage({ user }: { user: string | null }) {
 }
 
 function Revoke({ token, ...props }: { token: Token; onDone: () => void; onClose: () => void }) {
-  const isOwn = token.id === usePage().identity.who?.token;
+  const { identity } = usePage();
+  const isOwn = token.id === identity.who?.token;
+  const operation = revokeToken(token.id);
+  const preview = useResource(token.id, (signal) =>
+    send<RevokedTokens>(identity.api, { ...operation, query: { dry_run: "true" } }, signal),
+  );
+  const descendants = preview.data?.descendants ?? [];
   return (
     <OperationDialog
       title="Revoke the token"
       submit="Revoke"
       danger
-      operation={revokeToken(token.id)}
+      operation={operation}
+      disabled={preview.loading}
       message="The token was revoked"
       {...props}
     >
@@ -99,6 +107,19 @@ function Revoke({ token, ...props }: { token: Token; onDone: () => void; onClose
           ? "You use this token now, so you will be signed out."
           : "This node refuses it at once, others within seconds."}
       </p>
+      <Failure error={preview.error} />
+      {descendants.length > 0 && (
+        <>
+          <p>These credentials descend from it, and end too:</p>
+          <ul>
+            {descendants.map(({ id, kind, user }) => (
+              <li key={id} class="account-name">
+                {kind === "token" || kind === "invitation" ? `${kind} of` : kind} <Name>{user}</Name>
+              </li>
+            ))}
+          </ul>
+        </>
+      )}
     </OperationDialog>
   );
 }

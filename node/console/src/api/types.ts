@@ -47,6 +47,7 @@ export type EdgeEvent = Schemas["EdgeEvent"];
 export type EdgePrefix = Schemas["MirroredPrefix"];
 export type EdgeStatus = Schemas["EdgeStatus"];
 export type SiteStatus = Schemas["SiteStatus"];
+export type RevokedTokens = Schemas["RevokedTokens"];
 export type Token = Schemas["Token"];
 export type TransferRequest = Schemas["TransferRequest"];
 export type Transferred = Schemas["Transferred"];

@@ -106,11 +106,22 @@ pub struct Revocation {
 impl Revocation {
     /// The end of revocations without an end: the greatest time that a timestamp can have.
     const NEVER: UnixMillis = UnixMillis(Timestamp::MAX_MILLIS);
+    /// No end either. It marks a revocation that includes descendants, in a key that every release reads.
+    const NEVER_WITH_DESCENDANTS: UnixMillis = UnixMillis(Timestamp::MAX_MILLIS - 1);
 
-    /// Revokes a token for ever, since a clock that is set back undoes its expiry. Earlier releases wrote revocations
-    /// that end.
+    /// Revokes a token alone. That is for ever, since a clock that is set back undoes its expiry. Earlier releases wrote
+    /// revocations that end.
     pub const fn token(token: TokenId) -> Self {
         Self { what: Revoked::Token(token), until: Self::NEVER }
+    }
+
+    /// Revokes a token for ever, and every credential that has it among its [ancestors](super::Ancestor).
+    pub const fn with_descendants(token: TokenId) -> Self {
+        Self { what: Revoked::Token(token), until: Self::NEVER_WITH_DESCENDANTS }
+    }
+
+    pub fn includes_descendants(&self) -> bool {
+        self.until == Self::NEVER_WITH_DESCENDANTS
     }
 
     /// Revokes a user for ever. Ids are not used again, and a node that was away for longer than
@@ -130,7 +141,7 @@ impl Revocation {
 
     /// When the record expires: by then everything it revokes is invalid anyway.
     pub fn expires_at(&self) -> Option<UnixMillis> {
-        (self.until < Self::NEVER).then_some(self.until)
+        (self.until < Self::NEVER_WITH_DESCENDANTS).then_some(self.until)
     }
 
     /// Whether it is in force at `now`, given that any version of its record exists or existed.

@@ -9,7 +9,7 @@ use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use thiserror::Error;
 
-use super::{AccountPath, KeyId, Name, Revocation};
+use super::{AccountPath, Ancestor, KeyId, Name, Revocation};
 use crate::clock::{Timestamp, UnixMillis};
 use crate::id::{GroupId, TokenId, UserId};
 use crate::key::{Key, KeyError};
@@ -64,6 +64,9 @@ pub struct Token {
     /// The claim `groups`, for lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub groups: Option<Vec<GroupId>>,
+    /// The claim `via`, to find what a revocation ends.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub via: Vec<Ancestor>,
     /// Up to a day before the true last use. Only some tokens have it, and not every node records it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_used: Option<UnixSeconds>,

@@ -53,6 +53,7 @@ fn token_record() -> Token {
         issued_at: UnixSeconds(10),
         expires_at: UnixSeconds(20),
         groups: None,
+        via: Vec::new(),
         last_used: None,
     }
 }
@@ -67,6 +68,7 @@ fn claims(sub: u128, jti: u128, scopes: &[&str]) -> Claims {
         exp: UnixSeconds(2_000),
         jti: TokenId::new(Uuid::from_u128(jti)),
         groups: None,
+        via: Vec::new(),
     }
 }
 
@@ -306,6 +308,26 @@ fn revocations_refuse_the_token_the_key_and_the_user() {
         let mut directory = base();
         directory.put(Timestamp::MIN, AccountRecord::Revocation(revocation));
         assert_eq!(directory.rights(&kid("k1"), &claims(1, 5, &["*"]), NOW), Err(error));
+    }
+}
+
+#[test]
+fn a_token_ends_with_the_revocation_of_an_ancestor_but_not_with_its_sign_out_or_departure() {
+    let parent = Ancestor { user: user(2), token: TokenId::new(Uuid::from_u128(4)) };
+    let child = Claims { via: vec![parent], ..claims(1, 5, &["*"]) };
+    for (revocation, is_ended) in [
+        (Revocation::with_descendants(parent.token), true),
+        (Generation::FIRST.next(NOW).revocation(parent.user), true),
+        (Revocation::token(parent.token), false),
+        (Revocation::user(parent.user), false),
+    ] {
+        assert_eq!(revocation.expires_at(), None);
+        let (key, body) = encode(&AccountRecord::Revocation(revocation)).unwrap();
+        let mut directory = Directory::default();
+        directory.put(Timestamp::MIN, AccountRecord::User(alice(1, &["read"])));
+        directory.put(Timestamp::MIN, decode(&key, &body).unwrap());
+        let refusal = directory.rights(&kid("k1"), &child, NOW).err();
+        assert_eq!(refusal, is_ended.then_some(TokenError::Revoked), "{key}");
     }
 }
 

@@ -20,6 +20,7 @@ fn claims() -> Claims {
         exp: UnixSeconds(4600),
         jti: TokenId::new(Uuid::from_u128(2)),
         groups: None,
+        via: Vec::new(),
     }
 }
 

@@ -30,6 +30,7 @@ fn claims() -> Claims {
         exp: UnixSeconds(2_000),
         jti: TokenId::new(Uuid::from_u128(2)),
         groups: None,
+        via: Vec::new(),
     }
 }
 

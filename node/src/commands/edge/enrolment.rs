@@ -16,8 +16,8 @@ use super::options::{addresses, authorities, path, prefixes, print_invitation};
 
 /// Create and list enrolment files, with which many devices can become edges.
 ///
-/// Each device exchanges the file for its own credentials. `kvs user delete NAME` ends an enrolment, but keeps its
-/// edges.
+/// Each device exchanges the file for its own credentials, and does not keep the file's secret. `kvs user delete NAME`
+/// ends an enrolment, but keeps its edges.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Example:

@@ -17,8 +17,9 @@ use super::options::{addresses, authorities, path, prefixes, print_invitation};
 /// Print an invitation that makes another store an edge of this one.
 ///
 /// Creates a user that can access only the given prefixes. From then on, only the edge can change the pushed prefixes.
-/// For an existing edge, the command replaces the prefixes and addresses that you give, and the edge adopts them. `kvs
-/// user disable NAME` locks an edge out, and `kvs user delete NAME` removes it but keeps its keys.
+/// For an existing edge, the command replaces the prefixes and addresses that you give, and the edge adopts them. Once a
+/// device uses the new invitation, those with earlier ones lose their access. `kvs user disable NAME` locks an edge out,
+/// and `kvs user delete NAME` removes it but keeps its keys.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Example:

@@ -38,7 +38,8 @@ const FILE: &str = "edge.json";
 ///
 /// Saves an invitation or an enrolment file, and configures `edge_file` and small caches. The command restarts a
 /// running node, and waits for the first copy. Keys outside the mirrored prefixes stay local. Run it on each node of
-/// the edge.
+/// the edge. The node removes the fleet's secret from its copy of an enrolment file once it has enrolled, so delete
+/// the file that you have given it.
 ///
 /// A running node first checks that it can reach its hub. A store that was copied or moved gets new secrets, which
 /// invalidates its tokens. On a terminal, the command asks before it restarts such a node.

@@ -3,10 +3,11 @@
 use std::fs;
 
 use assert_cmd::assert::OutputAssertExt as _;
+use kvs_edge::invitation::Invitation;
 
 use super::losses::{back_up, restore};
 use super::{DAY, Hub, start_edge, until_error, until_mirrored, until_value};
-use crate::support::{Home, kvs, one_line};
+use crate::support::{Home, kvs, one_line, wait};
 
 /// Returns the setting for the devices.
 pub(super) fn create(hub: &Hub, options: &str) -> String {
@@ -89,11 +90,24 @@ async fn a_file_enrols_only_free_names_of_its_pattern_and_only_within_its_limits
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_device_keeps_its_name_and_enrols_again_at_a_hub_that_has_lost_it() {
+async fn what_a_device_keeps_of_its_file_enrols_it_again_at_a_restored_hub_but_no_other_device() {
     let mut hub = Hub::start("").await;
-    let home = device(&hub, 2, "shop-1", &create_for(&hub, 1));
+    create_for(&hub, 2);
+    let (home, file) =
+        (device(&hub, 2, "shop-1", ""), fs::read_to_string(hub.site.path("shops.edge")).unwrap());
+    let kept = home.data().join("edge.json");
+    fs::write(&kept, &file).unwrap();
+    let home = home.with_settings(&format!("edge_file: {}\n", kept.display()));
     let backup = back_up(&hub.home);
     let edge = start_edge(&home).await;
+    let secret = Invitation::parse(&file).unwrap().enrolment.unwrap();
+    let is_gone = async || !fs::read_to_string(&kept).unwrap().contains(&secret);
+    wait::until("the device has dropped the secret of the fleet", is_gone).await;
+    let stolen = hub.site.path("stolen.edge");
+    fs::write(&stolen, fs::read_to_string(&kept).unwrap().replace("shop-1", "shop-2")).unwrap();
+    let other = device(&hub, 3, "shop-2", &format!("edge_file: {}\n", stolen.display()));
+    until_error(&other.start_ready().await, "of another enrolled device").await;
+
     edge.put("shops/shop-1/a", "1").await;
     until_mirrored(&edge.client()).await;
     edge.stop().await;

@@ -1,4 +1,4 @@
-//! Tokens that last until they are revoked, and the revocation of all tokens of a user.
+//! Tokens that last until they are revoked, and all that a revocation ends.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use axum::body::Body;
 use kvs_core::TokenId;
 use kvs_core::token::{Claims, UnixSeconds};
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
@@ -17,6 +17,12 @@ const LASTING: &str = r#"{"user":"till","ttl":"never"}"#;
 
 fn token_of(created: Response) -> String {
     created.expect(201).json()["token"].as_str().unwrap().to_owned()
+}
+
+/// The kind and the user of each.
+fn descendants(revoked: &Value) -> Vec<String> {
+    let describe = |one: &Value| format!("{} {}", one["kind"], one["user"]).replace('"', "");
+    revoked["descendants"].as_array().unwrap().iter().map(describe).collect()
 }
 
 #[tokio::test]
@@ -79,13 +85,13 @@ async fn revoking_a_users_tokens_ends_successors_and_tokens_without_a_record() {
 
     let result = node.as_root("DELETE /api/users/ann/tokens", "").await.expect(200).json();
     assert_eq!(result["revoked"].as_array().unwrap().len(), 2);
-    assert_eq!(result["issued_for"], json!(["bob"]));
+    assert_eq!(descendants(&result), ["token bob"]);
     let new = node.token("ann", None).await;
     let node = node.restarted().await;
-    for token in [&stolen, &successor, &unlisted] {
+    for token in [&stolen, &successor, &unlisted, &for_bob] {
         node.call(token, "GET /api/whoami", "").await.assert_kind(401, "token-revoked");
     }
-    for token in [&new, &bob, &for_bob] {
+    for token in [&new, &bob] {
         node.call(token, "GET /api/whoami", "").await.expect(200);
     }
     node.call(&new, "DELETE /api/users/ann/tokens", "").await.expect(200);
@@ -110,5 +116,111 @@ async fn a_request_that_began_before_the_revocation_creates_no_successor() {
     };
     let (response, ()) = tokio::join!(node.call(&stolen, "POST /api/tokens", body), revoke);
     assert!(response.status.is_client_error(), "{response:?}");
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_revocation_lists_and_ends_a_long_line_of_tokens_but_none_before_it() {
+    let node = SecuredNode::start().await;
+    node.user("till", &["read"]).await;
+    let mut line = vec![node.user("ann", &["*"]).await];
+    for at in 0..20 {
+        line.push(token_of(node.call(&line[at], "POST /api/tokens", "{}").await));
+    }
+    let lasting = token_of(node.call(&line[20], "POST /api/tokens", LASTING).await);
+    let revoke = format!("DELETE /api/tokens/{}", node.id_of(&line[6]).await);
+    let preview = node.as_root(&format!("{revoke}?dry_run"), "").await.expect(200).json();
+    assert_eq!(descendants(&preview), [&["token ann"; 14][..], &["token till"]].concat());
+    node.call(&lasting, "GET /api/whoami", "").await.expect(200);
+
+    node.as_root(&revoke, "").await.expect(204);
+    for token in line[6..].iter().chain([&lasting]) {
+        node.call(token, "GET /api/whoami", "").await.assert_kind(401, "token-revoked");
+    }
+    node.call(&line[5], "GET /api/whoami", "").await.expect(200);
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn an_application_outlasts_the_person_who_has_set_it_up_unless_their_token_is_revoked() {
+    let node = SecuredNode::start().await;
+    node.user("till", &["read"]).await;
+    let ann = node.user("ann", &["*"]).await;
+    let revoke = format!("DELETE /api/tokens/{}", node.id_of(&ann).await);
+    let lasting = token_of(node.call(&ann, "POST /api/tokens", LASTING).await);
+    node.as_root(&format!("{revoke}?keep_descendants"), "").await.expect(204);
+    node.call(&ann, "GET /api/whoami", "").await.assert_kind(401, "token-revoked");
+    node.as_root("DELETE /api/users/ann", "").await.expect(204);
+    let helpdesk = node.user("helpdesk", &["admin:tokens:revoke"]).await;
+    node.call(&helpdesk, &revoke, "").await.assert_kind(403, "scope-not-held");
+
+    node.advance(Duration::from_hours(2));
+    let node = node.restarted().await;
+    node.call(&lasting, "GET /api/whoami", "").await.expect(200);
+    node.as_root(&revoke, "").await.expect(204);
+    node.call(&lasting, "GET /api/whoami", "").await.assert_kind(401, "token-revoked");
+    node.stop().await;
+}
+
+/// Returns the token that a device gets for this login.
+async fn log_in(node: &SecuredNode, login: &Value) -> Option<String> {
+    let response = node.call("", "POST /api/mirror/login", login.to_string()).await;
+    assert!([200, 409].contains(&response.status.as_u16()), "{response:?}");
+    response.json()["token"].as_str().map(str::to_owned)
+}
+
+/// Returns the login of a device with a new invitation.
+async fn invite(node: &SecuredNode, token: &str, name: &str) -> Value {
+    let invited = node.call(token, &format!("PUT /api/edges/{name}"), r#"{"pull":["a"]}"#).await;
+    json!({ "name": name, "secret": invited.expect(200).json()["issued"]["secret"] })
+}
+
+/// Returns the logins of three devices with a new enrolment file.
+async fn enrolment(node: &SecuredNode, token: &str) -> [Value; 3] {
+    let new = json!({ "names": "shop-*", "grant": { "pull": ["a"] }, "uses": 9, "ttl": "1h" });
+    let file = node.call(token, "PUT /api/enrolments/shops", new.to_string()).await;
+    let secret = file.expect(200).json()["secret"].clone();
+    ["shop-1", "shop-2", "shop-3"]
+        .map(|name| json!({ "name": name, "secret": name, "enrolment": secret }))
+}
+
+#[tokio::test]
+async fn a_revocation_ends_the_invitations_enrolments_and_edges_that_come_from_its_token() {
+    let node = SecuredNode::start().await;
+    let stolen = node.user("ann", &["*"]).await;
+    let (invited, unrelated) =
+        (invite(&node, &stolen, "kiosk").await, invite(&node, &node.root, "depot").await);
+    let [enrolled, late, _] = enrolment(&node, &stolen).await;
+    let token = log_in(&node, &enrolled).await.unwrap();
+    let revoke = format!("DELETE /api/tokens/{}", node.id_of(&stolen).await);
+    let preview = node.as_root(&format!("{revoke}?dry_run"), "").await.expect(200).json();
+    assert_eq!(descendants(&preview), ["invitation kiosk", "edge shop-1", "enrolment shops"]);
+
+    node.as_root(&revoke, "").await.expect(204);
+    node.call(&token, "GET /api/whoami", "").await.assert_kind(401, "token-revoked");
+    for login in [&invited, &enrolled, &late] {
+        assert_eq!(log_in(&node, login).await, None, "{login}");
+    }
+    assert!(log_in(&node, &unrelated).await.is_some());
+    node.as_root("POST /api/keys", r#"{"revoke_old":true}"#).await.expect(201);
+    assert_eq!(log_in(&node, &unrelated).await, None, "no edge has reported to use it");
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn the_secret_of_an_enrolled_edge_ends_with_its_tokens_but_not_with_its_enrolment() {
+    let node = SecuredNode::start().await;
+    let [first, second, late] = enrolment(&node, &node.root).await;
+    let token = log_in(&node, &first).await.unwrap();
+    assert!(log_in(&node, &second).await.is_some());
+    node.as_root("DELETE /api/users/shops/tokens", "").await.expect(200);
+    assert_eq!(log_in(&node, &late).await, None);
+
+    let by_id = format!("DELETE /api/tokens/{}", node.id_of(&token).await);
+    for (login, revoke) in [(first, &*by_id), (second, "DELETE /api/users/shop-2/tokens")] {
+        assert!(log_in(&node, &login).await.is_some());
+        assert!(node.as_root(revoke, "").await.status.is_success());
+        assert_eq!(log_in(&node, &login).await, None, "{revoke}");
+    }
     node.stop().await;
 }

@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use kvs_core::account::{Name, Revoked, User};
+use kvs_core::account::{Directory, Name, Revoked, User};
 use kvs_core::{ScopeSet, UnixMillis, UserId};
 use kvs_edge::fleet::{Enrolment, Issued, NewEnrolment, matches};
 use kvs_edge::invitation::hash_secret;
-use kvs_runtime::database::edges::terms::{EnrolmentTerms, Secret, Terms};
+use kvs_runtime::database::edges::terms::{EnrolmentTerms, Secret, Terms, implied_id, ticket};
 use kvs_runtime::database::edges::{EdgeRecord, KnownEdges};
 use kvs_runtime::node::accounts::{AccountAdmin, AccountError, widest_scopes};
 use kvs_runtime::node::edge::check_route;
@@ -40,6 +40,7 @@ pub(crate) async fn create(
     check_route(&route).map_err(invalid)?;
     let admin = AccountAdmin::for_caller(&context.node, &context.caller);
     admin.check_manages_edge(None, &widest_scopes(&grant).map_err(invalid)?)?;
+    let via = admin.ancestors()?;
 
     let _turn = context.database().edges().turn_of_administrators().await;
     let is_enrolment =
@@ -60,7 +61,11 @@ pub(crate) async fn create(
     terms::save_authorities(context, &route).await?;
     let (secret_hash, expires) = (hash_secret(&secret), context.database().now().after(ttl));
     let issued = terms::issued(context, &terms, secret);
-    let enrolment = EnrolmentTerms { terms, names, secret_hash, uses, expires };
+    let generation = context.database().authenticator().directory().generation(user.id);
+    let (token, ticket_key) =
+        (Some(generation.token_id(Uuid::new_v4())), ticket::key(&issued.secret));
+    let enrolment =
+        EnrolmentTerms { terms, names, secret_hash, uses, expires, token, via, ticket_key };
     super::save(context, &[EdgeRecord::Enrolment(user.id, enrolment)]).await?;
     Ok(issued)
 }
@@ -69,14 +74,23 @@ pub(crate) async fn create(
 pub(crate) fn list(context: &Context) -> Vec<Enrolment> {
     let (database, now) = (context.database(), context.database().now());
     let Some(known) = database.edges().read() else { return Vec::new() };
-    let described =
-        |user: &User| Some(describe(&known, user, known.enrolments.get(&user.id)?, now));
-    database.authenticator().directory().users(now).filter_map(described).collect()
+    let directory = database.authenticator().directory();
+    let described = |user: &User| {
+        Some(describe(&known, &directory, user, known.enrolments.get(&user.id)?, now))
+    };
+    directory.users(now).filter_map(described).collect()
 }
 
-fn describe(known: &KnownEdges, user: &User, file: &EnrolmentTerms, now: UnixMillis) -> Enrolment {
+fn describe(
+    known: &KnownEdges,
+    directory: &Directory,
+    user: &User,
+    file: &EnrolmentTerms,
+    now: UnixMillis,
+) -> Enrolment {
     let used = known.uses_of(file);
     let obstacles = [
+        (file.is_revoked(user.id, directory, now), "revoked"),
         (user.disabled, "disabled"),
         (file.expires <= now, "expired"),
         (used >= file.uses, "used up"),
@@ -104,9 +118,9 @@ pub(super) async fn enrol(
     hash: Option<&str>,
 ) -> Result<(), Error> {
     // Before the turn too, so that callers without a file hold up nothing.
-    find(context, file)?;
+    find(context, file, name, hash)?;
     let _turn = context.database().edges().turn_of_administrators().await;
-    let (enrolment, file, state) = find(context, file)?;
+    let (enrolment, file, state) = find(context, file, name, hash)?;
     let id = hash.map(|hash| user_id(name, hash));
     check_name(context, name, id, &file.names)?;
     let is_resumed = known(context, |known| Some(known.terms.contains_key(&id?))) == Some(true);
@@ -116,7 +130,8 @@ pub(super) async fn enrol(
     let grant = file.terms.grant.for_device(name.as_str()).map_err(invalid)?;
     terms::check_owners(context, &[(name, &grant)])?;
     let (Some(id), Some(hash), scopes) = (id, hash, terms::scopes(&grant)?) else { return Ok(()) };
-    let secret = Secret { hash: hash.to_owned(), token: None, created: context.database().now() };
+    let (token, created) = (Some(implied_id(id)), context.database().now());
+    let secret = Secret { hash: hash.to_owned(), token, via: file.via, created };
     let terms =
         Terms { grant, secrets: vec![secret], enrolled_with: Some(file.secret_hash), ..file.terms };
     // Terms count only with their user, so an enrolment that is interrupted here can be repeated.
@@ -124,18 +139,35 @@ pub(super) async fn enrol(
     Ok(AccountAdmin::enrol_edge(&context.node, enrolment, id, name.clone(), scopes).await?)
 }
 
-/// The user, the terms and the state of the file with this secret.
-fn find(context: &Context, secret: &str) -> Result<(UserId, EnrolmentTerms, String), Error> {
+/// The user, the terms and the state of the file that has this secret, or has given this ticket to this device.
+fn find(
+    context: &Context,
+    secret: &str,
+    name: &Name,
+    device_hash: Option<&str>,
+) -> Result<(UserId, EnrolmentTerms, String), Error> {
     let (database, hash) = (context.database(), hash_secret(secret));
+    let admits = |file: &EnrolmentTerms| {
+        file.secret_hash == hash
+            || file.ticket_key.as_deref().zip(device_hash).is_some_and(|(key, device)| {
+                ticket::admits(secret, key, &file.secret_hash, name.as_str(), device)
+            })
+    };
     let found = known(context, |known| {
-        let (id, file) = known.enrolments.iter().find(|(_, file)| file.secret_hash == hash)?;
+        let (id, file) = known.enrolments.iter().find(|(_, file)| admits(file))?;
         let (directory, now) = (database.authenticator().directory(), database.now());
-        Some((*id, file.clone(), describe(known, directory.user_by_id(*id, now)?, file, now).state))
+        let state = describe(known, &directory, directory.user_by_id(*id, now)?, file, now).state;
+        Some((*id, file.clone(), state))
     });
     found.ok_or_else(|| {
-        Error::NotGranted(format!(
-            "this enrolment file was deleted or replaced, or is of another store; {NEW_FILE}"
-        ))
+        Error::NotGranted(if ticket::is_ticket(secret) {
+            format!(
+                "this file is that of another enrolled device, or its enrolment was deleted or replaced; join with \
+                 the fleet's enrolment file, or with the output of `kvs edge invite {name}`"
+            )
+        } else {
+            format!("this enrolment file was deleted or replaced, or is of another store; {NEW_FILE}")
+        })
     })
 }
 

@@ -33,16 +33,17 @@ pub(crate) async fn invite(
     terms::check_owners(context, &[(&name, &terms.grant)])?;
 
     let admin = AccountAdmin::for_caller(&context.node, &context.caller);
+    let via = admin.ancestors()?;
     let kept = user.filter(|_| keeps_prefixes).map(|user| user.scopes);
     let user =
         admin.invite_edge(name.clone(), kept.unwrap_or(terms::scopes(&terms.grant)?)).await?;
     let (created, secret) =
-        (AccountAdmin::edge_token(&context.node, name).await?, terms::new_secret());
+        (AccountAdmin::edge_token(&context.node, name, via.clone()).await?, terms::new_secret());
     terms::revise(context, &mut terms, user.id);
     terms.invited = terms.revision;
     terms.set_route(&route);
     let (hash, token) = (hash_secret(&secret), Some(created.record.id));
-    terms.add_secret(Secret { hash, token, created: database.now() });
+    terms.add_secret(Secret { hash, token, via, created: database.now() });
     terms::save_authorities(context, &route).await?;
     super::save(context, &[EdgeRecord::Grant(user.id, terms.clone())]).await?;
 

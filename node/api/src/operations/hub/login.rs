@@ -1,48 +1,51 @@
 //! Gives an edge a token for its secret. A fleet thus outlasts signing keys that were revoked, or lost in a restore.
 //!
-//! Two secrets of an edge are valid: that of its newest invitation, and the one that it has reported to use.
+//! Two secrets of an edge are valid: that of its newest invitation, and the one that it has reported to use. Every token
+//! that an edge gets descends from its secret, and so ends with it.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use kvs_core::account::{Name, User};
+use kvs_core::account::{Ancestor, Name, Revoked};
+use kvs_core::{TokenId, UserId};
 use kvs_edge::invitation::hash_secret;
 use kvs_edge::message::{LoggedIn, Login};
-use kvs_runtime::database::edges::EdgeRecord;
-use kvs_runtime::database::edges::terms::Secret;
-use kvs_runtime::node::accounts::{
-    AccountAdmin, CreatedToken, EDGE_TOKEN_LIFETIME, has_edge_token,
-};
+use kvs_runtime::node::accounts::{AccountAdmin, CreatedToken, EDGE_TOKEN_LIFETIME};
 
+use super::enrolment;
 use super::terms::{self, invalid, known};
-use super::{InvitedCaller, enrolment};
 use crate::operations::write::check_writable;
 use crate::operations::{Context, Error};
 
 const REUSE_FOR: Duration = Duration::from_hours(10 * 24);
 
-/// The token of each edge's last login at this node. Every node keeps the record of a token for a year, so an edge that
-/// logs in again and again gets the same one.
+/// The last token that this node has created for each secret. Every node keeps the record of a token for a year, so an
+/// edge that logs in or renews again and again gets the same one.
 #[derive(Debug, Default)]
-pub(crate) struct Logins(Mutex<HashMap<Name, CreatedToken>>);
+pub(crate) struct Logins(Mutex<HashMap<TokenId, CreatedToken>>);
 
 impl Logins {
-    async fn token(&self, context: &Context, name: Name) -> Result<String, Error> {
+    pub(super) async fn token(
+        &self,
+        context: &Context,
+        name: Name,
+        secret: Ancestor,
+    ) -> Result<String, Error> {
         let (database, tokens) =
             (context.database(), || self.0.lock().unwrap_or_else(PoisonError::into_inner));
         let is_usable = |last: &&CreatedToken| {
             database.now().since(last.record.issued_at.millis()) < REUSE_FOR
                 && database.authenticator().authenticate(&last.token, database.now()).is_ok()
         };
-        if let Some(last) = tokens().get(&name).filter(is_usable) {
+        if let Some(last) = tokens().get(&secret.token).filter(is_usable) {
             return Ok(last.token.clone());
         }
-        let created = AccountAdmin::edge_token(&context.node, name.clone()).await?;
+        let created = AccountAdmin::edge_token(&context.node, name, vec![secret]).await?;
         let token = created.token.clone();
         // This caches it, so that the refused tokens of other edges at the same address do not hold it up.
         let _ = database.authenticator().authenticate(&token, database.now());
-        tokens().insert(name, created);
+        tokens().insert(secret.token, created);
         Ok(token)
     }
 }
@@ -58,45 +61,45 @@ pub(crate) async fn log_in(
     check_writable(&context.node)?;
     let name: Name = login.name.parse().map_err(|error| invalid(format!("name: {error}")))?;
     let hash = login.secret.as_deref().map(hash_secret);
-    let claimed = terms::user(context, &name).zip(hash.as_deref());
-    if claimed.and_then(|(user, hash)| is_valid(context, &user, hash)) != Some(true) {
-        let refused = "this secret is of no edge, or no longer valid; invite the edge again";
-        let file = login.enrolment.ok_or_else(|| Error::NotGranted(refused.to_owned()))?;
-        enrolment::enrol(context, &file, &name, hash.as_deref()).await?;
+    let find = || find_secret(context, terms::user(context, &name)?.id, hash.as_deref()?);
+    if find().is_none()
+        && let Some(file) = &login.enrolment
+    {
+        enrolment::enrol(context, file, &name, hash.as_deref()).await?;
+        if hash.is_none() {
+            return Ok(LoggedIn { token: None });
+        }
     }
-    if hash.is_none() {
-        return Ok(LoggedIn { token: None });
-    }
-    Ok(LoggedIn { token: Some(logins.token(context, name).await?) })
+    let Some((secret, true)) = find() else {
+        let refused =
+            "this secret is of no edge, or has expired or was revoked; invite the edge again";
+        return Err(Error::NotGranted(refused.to_owned()));
+    };
+    Ok(LoggedIn { token: Some(logins.token(context, name, secret).await?) })
 }
 
-/// A secret expires as a token does, counted from the edge's last report if the edge uses it.
-fn is_valid(context: &Context, user: &User, hash: &str) -> Option<bool> {
-    let (secret, last_used) = known(context, |known| {
-        let reports = known.reports.get(&user.id).into_iter().flat_map(|all| all.values());
-        let in_use = known.secrets.get(&user.id).zip(Some(reports.map(|last| last.at).max()));
-        let newest = known.terms.get(&user.id)?.secrets.last().zip(Some(None));
+/// The secret with this hash, and whether it is valid. It expires as a token does, counted from the edge's last report if the
+/// edge uses it.
+fn find_secret(context: &Context, user: UserId, hash: &str) -> Option<(Ancestor, bool)> {
+    let (secret, reported) = known(context, |known| {
+        let reports = known.reports.get(&user).into_iter().flat_map(|all| all.values());
+        let last_report = reports.map(|last| last.at).max().unwrap_or_default();
+        let in_use = known.secrets.get(&user).map(|secret| (secret, Some(last_report)));
+        let newest = known.terms.get(&user)?.secrets.last().map(|secret| (secret, None));
         let (secret, reported) =
             in_use.into_iter().chain(newest).find(|(at, _)| at.hash == hash)?;
-        Some((secret.clone(), secret.created.max(reported.unwrap_or_default())))
+        Some((secret.clone(), reported))
     })?;
     let (directory, now) =
         (context.database().authenticator().directory(), context.database().now());
-    let is_revoked = secret.token.is_some_and(|id| directory.is_token_revoked(user.id, id, now));
-    Some(!is_revoked && now.since(last_used) < EDGE_TOKEN_LIFETIME)
-}
-
-/// Notes the secret that an edge uses. Only that of a later invitation replaces the first, so a stolen token does not become
-/// a secret. If release 0.2 has written the invitation, the edge has derived its secret, and the token identifies it.
-pub(super) fn register(edge: &InvitedCaller<'_>, hash: &str) -> Option<EdgeRecord> {
-    let caller = edge.context.caller.authenticated().filter(|user| has_edge_token(user))?;
-    let in_use = known(edge.context, |known| known.secrets.get(&edge.user).cloned());
-    let (token, created) = (Some(caller.claims.jti), edge.context.database().now());
-    let is_in_use =
-        |secret: &Secret| in_use.as_ref().is_some_and(|used| used.token == secret.token);
-    let later = edge.terms.secrets.rsplit(is_in_use).next()?;
-    let issued = later.iter().find(|secret| secret.hash == hash || secret.token == token);
-    let token = issued.map(|secret| secret.token).or(in_use.is_none().then_some(token))?;
-    let secret = Secret { hash: hash.to_owned(), token, created };
-    Some(EdgeRecord::Secret(edge.user, secret))
+    let id = secret.id(user);
+    // No list of edges shows an unused invitation, so it must not outlast the revocation of all tokens.
+    let has_lost_key = reported.is_none()
+        && directory
+            .token_record(id)
+            .is_some_and(|token| directory.is_revoked(&Revoked::Key(token.kid.clone()), now));
+    let is_valid = !has_lost_key
+        && !secret.is_revoked(user, &directory, now)
+        && now.since(secret.created.max(reported.unwrap_or_default())) < EDGE_TOKEN_LIFETIME;
+    Some((Ancestor { user, token: id }, is_valid))
 }

@@ -1,11 +1,15 @@
 //! What the administrators of a hub have decided about an edge or an enrolment.
 
-use kvs_core::{TokenId, UnixMillis};
+pub mod ticket;
+
+use kvs_core::account::{Ancestor, Directory, Revoked};
+use kvs_core::{TokenId, UnixMillis, UserId};
 use kvs_edge::fleet::Route;
 use kvs_edge::invitation::Grant;
 use kvs_edge::is_within;
 use kvs_edge::message::Profile;
 use serde::{Deserialize, Serialize};
+use uuid::Builder;
 
 /// An edge can still register the secrets of so many invitations.
 const MAX_SECRETS: usize = 5;
@@ -42,8 +46,11 @@ pub struct StoredRoute {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Secret {
     pub hash: String,
-    /// The token of the same invitation. Revoking that revokes the secret too.
+    /// The token of the same invitation, or the [`implied_id`] of an enrolled device. Revoking that revokes the secret too.
     pub token: Option<TokenId>,
+    /// The ancestors of its invitation or enrolment file.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub via: Vec<Ancestor>,
     pub created: UnixMillis,
 }
 
@@ -55,6 +62,54 @@ pub struct EnrolmentTerms {
     pub secret_hash: String,
     pub uses: u32,
     pub expires: UnixMillis,
+    /// The id under which the file is revoked. No token has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub token: Option<TokenId>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub via: Vec<Ancestor>,
+    /// The public key that verifies the [`ticket`]s of its devices.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ticket_key: Option<String>,
+}
+
+impl Secret {
+    pub fn id(&self, user: UserId) -> TokenId {
+        self.token.unwrap_or_else(|| implied_id(user))
+    }
+
+    pub fn is_revoked(&self, user: UserId, directory: &Directory, now: UnixMillis) -> bool {
+        is_revoked(directory, user, self.token, &self.via, now)
+    }
+}
+
+impl EnrolmentTerms {
+    pub fn id(&self, user: UserId) -> TokenId {
+        self.token.unwrap_or_else(|| implied_id(user))
+    }
+
+    pub fn is_revoked(&self, user: UserId, directory: &Directory, now: UnixMillis) -> bool {
+        is_revoked(directory, user, self.token, &self.via, now)
+    }
+}
+
+/// The id of the secret that a user was created with. It is of the first generation of that user's tokens.
+pub fn implied_id(user: UserId) -> TokenId {
+    TokenId::new(Builder::from_random_bytes(*user.as_bytes()).into_uuid())
+}
+
+/// A secret without an id is from before release 0.6, and has outlasted the generations that began back then.
+fn is_revoked(
+    directory: &Directory,
+    user: UserId,
+    id: Option<TokenId>,
+    via: &[Ancestor],
+    now: UnixMillis,
+) -> bool {
+    directory.has_revoked_ancestor(user, via)
+        || id.map_or_else(
+            || directory.is_revoked(&Revoked::Token(implied_id(user)), now),
+            |id| directory.is_token_revoked(user, id, now),
+        )
 }
 
 impl Terms {

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::account::{
-    AccountPath, AccountRecord, Directory, Group, GroupMembership, Name, Revocation, Revoked, User,
-    decode, encode, may_change,
+    AccountPath, AccountRecord, Ancestor, Directory, Group, GroupMembership, Name, Revocation,
+    Revoked, User, decode, encode, may_change,
 };
 use kvs_core::audit::Subject;
 use kvs_core::decide::{Condition, Expiry, Rejection};
@@ -46,6 +46,8 @@ pub struct AccountAdmin<'a> {
     pub(super) groups: Vec<GroupId>,
     /// The caller's token, if this cluster has issued it.
     pub(super) token: Option<kvs_core::TokenId>,
+    /// The ancestors of that token.
+    pub(super) via: Vec<Ancestor>,
     /// The caller as the audit log names them.
     subject: Subject,
 }
@@ -58,6 +60,7 @@ impl<'a> AccountAdmin<'a> {
         Self {
             node,
             token: own.map(|user| user.claims.jti),
+            via: own.map_or_default(|user| user.claims.via.clone()),
             scopes: caller.scopes(),
             user: caller.user(),
             groups,
@@ -68,7 +71,15 @@ impl<'a> AccountAdmin<'a> {
     /// For changes that the node makes itself.
     pub(crate) fn for_node(node: &'a Arc<Node>) -> Self {
         let scopes = ScopeSet::everything();
-        Self { node, scopes, user: None, token: None, groups: Vec::new(), subject: Subject::Node }
+        Self {
+            node,
+            scopes,
+            user: None,
+            token: None,
+            via: Vec::new(),
+            groups: Vec::new(),
+            subject: Subject::Node,
+        }
     }
 
     /// For changes that the node makes for a user who has not sent a token.

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_core::account::{AccountRecord, GroupMembership, Name, User, may_change};
+use kvs_core::account::{AccountRecord, Ancestor, GroupMembership, Name, User, may_change};
 use kvs_core::decide::Condition;
-use kvs_core::token::Lifetimes;
-use kvs_core::{Right, Scope, ScopeSet, UserId};
+use kvs_core::token::{Lifetimes, UnixSeconds};
+use kvs_core::{Right, Scope, ScopeSet, TokenId, UserId};
 use kvs_storage::caller::AuthenticatedUser;
 
 use super::change::{UserChange, put};
@@ -79,32 +79,39 @@ impl AccountAdmin<'_> {
         AccountAdmin::for_node(node).create(AccountRecord::User(user), "user", name).await
     }
 
-    /// A new token for an edge whose present one is due.
-    pub async fn renew_edge_token(
+    /// Creates a token for an edge. `via` are the ancestors of its invitation, or the secret that it comes from.
+    pub async fn edge_token(
         node: &Arc<Node>,
-        edge: &AuthenticatedUser,
-    ) -> Result<Option<String>, AccountError> {
-        let now = node.database().times();
-        let is_due = now.time.since(edge.claims.iat.millis()) >= RENEW_AFTER;
-        // A token with a date that is taken back would lock the edge out.
-        if !has_edge_token(edge) || !now.doubted_step().is_zero() || !is_due {
-            return Ok(None);
-        }
-        Ok(Some(Self::edge_token(node, edge.name.clone()).await?.token))
-    }
-
-    pub async fn edge_token(node: &Arc<Node>, name: Name) -> Result<CreatedToken, AccountError> {
+        name: Name,
+        via: Vec<Ancestor>,
+    ) -> Result<CreatedToken, AccountError> {
         let new = NewToken { user: Some(name), scopes: Some(token_scopes()), ttl: None };
         let lifetimes = Lifetimes { default: TOKEN_LIFETIME, max: TOKEN_LIFETIME };
-        AccountAdmin::for_node(node).create_token_within(new, lifetimes).await
+        AccountAdmin::for_node(node).issue_token(new, lifetimes, None, via).await
     }
+}
+
+pub fn is_renewal_due(node: &Node, edge: &AuthenticatedUser) -> bool {
+    let now = node.database().times();
+    // A token with a date that is taken back would lock the edge out.
+    has_edge_token(edge)
+        && now.doubted_step().is_zero()
+        && now.time.since(edge.claims.iat.millis()) >= RENEW_AFTER
 }
 
 /// Other tokens of an edge's user must not become longer or wider.
 pub fn has_edge_token(edge: &AuthenticatedUser) -> bool {
-    edge.external.is_none()
-        && edge.claims.exp.millis().since(edge.claims.iat.millis()) == TOKEN_LIFETIME
-        && edge.claims.scopes == token_scopes()
+    let claims = &edge.claims;
+    edge.external.is_none() && is_edge_token(claims.iat, claims.exp, &claims.scopes)
+}
+
+pub(super) fn is_edge_token(start: UnixSeconds, end: UnixSeconds, scopes: &ScopeSet) -> bool {
+    end.millis().since(start.millis()) == TOKEN_LIFETIME && *scopes == token_scopes()
+}
+
+/// The id that all credentials of one device share, given one of its tokens: that of its invitation or enrolment.
+pub fn device_of(edge: UserId, token: TokenId, via: &[Ancestor]) -> TokenId {
+    via.last().filter(|parent| parent.user == edge).map_or(token, |secret| secret.token)
 }
 
 /// The scopes of the user limit these. Without prefixes, the token is short, and every request has it.

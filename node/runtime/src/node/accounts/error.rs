@@ -1,6 +1,6 @@
 //! Errors of changes to accounts.
 
-use kvs_core::account::{AccountRecordError, MissingScope, Name};
+use kvs_core::account::{AccountRecordError, MissingScope, Name, TooManyAncestors};
 use kvs_core::token::TtlError;
 use kvs_core::{KeyError, Right, TokenId};
 use kvs_storage::writer::{SubmitError, WriteError};
@@ -45,6 +45,8 @@ pub enum AccountError {
     Disabled(Name),
     #[error(transparent)]
     Ttl(#[from] TtlError),
+    #[error(transparent)]
+    Ancestors(#[from] TooManyAncestors),
     #[error(
         "this node has no valid signing key yet, so it cannot create tokens; try again in a moment"
     )]

@@ -67,6 +67,7 @@ fn recreated(AuthenticatedUser { claims, kid, .. }: &AuthenticatedUser) -> Token
         issued_at: claims.iat.max(UnixSeconds(claims.exp.0.saturating_sub(LASTING.as_secs()))),
         expires_at: claims.exp,
         groups: claims.groups.clone(),
+        via: claims.via.clone(),
         last_used: None,
     }
 }

@@ -1,5 +1,6 @@
 //! Background maintenance of accounts: creates the first user of a cluster, seals signing keys for a new cluster secret,
-//! and records the use of tokens. It changes no user or group: that could undo what a person has done on another node.
+//! records the use of tokens, and completes revocations. It changes no user or group: that could undo what a person has
+//! done on another node.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use kvs_system::draft::{self, PRIVATE, Survives};
 use kvs_system::log_throttle::LogThrottle;
 
 use super::change::put;
-use super::{AccountAdmin, AccountError, CreatedToken, NewToken, last_use, revocations};
+use super::{AccountAdmin, AccountError, CreatedToken, NewToken, last_use, revocations, revoke};
 use crate::backup::image::ROOT_TOKEN_DUE;
 use crate::database::ReadError;
 use crate::node::Node;
@@ -34,19 +35,21 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// cluster's secret may change before authentication is enabled again.
 pub async fn maintain(node: Arc<Node>) {
     prepare_accounts(&node).await;
-    tokio::join!(purge_and_reseal(&node), last_use::record_uses(&node));
+    tokio::join!(tidy_up(&node), last_use::record_uses(&node));
 }
 
-async fn purge_and_reseal(node: &Arc<Node>) {
+async fn tidy_up(node: &Arc<Node>) {
     let mut ticks = kvs_system::time::ticks(INTERVAL);
     let mut changes = node.database().authenticator().changes();
+    let mut invitations = node.database().edges().assignments();
     loop {
         tokio::select! {
             _ = ticks.tick() => {}
             changed = changes.changed() => if changed.is_err() { return },
+            Ok(()) = invitations.changed() => {}
         }
         node.database().authenticator().purge_expired(node.database().safe_time());
-        if let Err(error) = reseal_keys(node).await {
+        if let Err(error) = revoke::end_orphans(node).await.and(reseal_keys(node).await) {
             tracing::warn!(%error, "maintenance of accounts failed; trying again");
         }
     }

@@ -1,27 +1,22 @@
-//! Creates and revokes tokens and the keys that sign them.
+//! Creates tokens, and the keys that sign them.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_client::RevokedTokens;
 use kvs_core::account::{
-    AccountPath, AccountRecord, Directory, KeyId, MissingScope, Name, Revocation, Revoked,
-    SigningKey, Token, User, may_change,
+    AccountRecord, Ancestor, Directory, KeyId, MissingScope, Name, Revocation, SigningKey, Token,
+    User, ancestors_of_child, may_change,
 };
 use kvs_core::decide::Condition;
 use kvs_core::token::{Claims, LASTING, Lifetimes, UnixSeconds, is_lasting};
-use kvs_core::{GroupId, Right, Scope, ScopeSet, Timestamp, TokenId, UnixMillis, UserId};
+use kvs_core::{GroupId, Right, Scope, ScopeSet, Timestamp, UnixMillis, UserId};
 use kvs_storage::writer::Write;
 use uuid::Uuid;
 
-use super::change::{delete, find_user, put};
+use super::change::{find_user, put};
 use super::{AccountAdmin, AccountError};
 use crate::auth::ISSUER;
 use crate::node::Node;
-
-/// The most tokens whose revocations are one batch of writes.
-const REVOKED_AT_ONCE: usize = 250;
 
 /// The token to create.
 #[derive(Clone, Debug, Default)]
@@ -57,7 +52,8 @@ impl AccountAdmin<'_> {
     /// another user, the caller needs all scopes of that user, and `admin:resources:update`, since the token
     /// gives access to all keys of that user.
     pub async fn create_token(&self, new: NewToken) -> Result<CreatedToken, AccountError> {
-        self.create_token_within(new, *self.node.database().authenticator().lifetimes()).await
+        let lifetimes = *self.node.database().authenticator().lifetimes();
+        self.issue_token(new, lifetimes, None, self.ancestors()?).await
     }
 
     /// Creates a token that lasts until it is revoked. The route must have checked that the caller may do so.
@@ -67,15 +63,19 @@ impl AccountAdmin<'_> {
         scopes: ScopeSet,
     ) -> Result<CreatedToken, AccountError> {
         let new = NewToken { user, scopes: Some(scopes), ttl: None };
-        self.create_token_within(new, Lifetimes { default: LASTING, max: LASTING }).await
+        let lifetimes = Lifetimes { default: LASTING, max: LASTING };
+        self.issue_token(new, lifetimes, None, self.ancestors()?).await
     }
 
-    pub(super) async fn create_token_within(
-        &self,
-        new: NewToken,
-        lifetimes: Lifetimes,
-    ) -> Result<CreatedToken, AccountError> {
-        self.issue_token(new, lifetimes, None).await
+    /// The ancestors of the credentials that this caller creates. What the admin socket creates has none.
+    pub fn ancestors(&self) -> Result<Vec<Ancestor>, AccountError> {
+        let Some(user) = self.user else { return Ok(Vec::new()) };
+        let directory = self.node.database().authenticator().directory();
+        // An external identity has no token here. This id ends with all tokens of its user.
+        let token =
+            self.token.unwrap_or_else(|| directory.generation(user).token_id(Uuid::new_v4()));
+        let expiry = |id| directory.token_record(id).map(|record| record.expires_at);
+        Ok(ancestors_of_child(&self.via, Ancestor { user, token }, expiry)?)
     }
 
     /// Creates the token of `kvs login`, for a user who has signed in at an issuer that names these groups.
@@ -88,17 +88,35 @@ impl AccountAdmin<'_> {
         let (default, max) = (settings.login_ttl.into(), settings.token_max_ttl.into());
         let new = NewToken { scopes: Some(ScopeSet::everything()), ..NewToken::default() };
         let admin = AccountAdmin::for_user(node, user);
-        admin.issue_token(new, Lifetimes { default, max }, Some(groups)).await
+        admin.issue_token(new, Lifetimes { default, max }, Some(groups), Vec::new()).await
     }
 
-    async fn issue_token(
+    /// Signs a token in place of a token of an issuer that lacks claims. Like that one, it has no record, so a node that
+    /// refuses writes can issue it.
+    pub async fn stand_in_token(
+        node: &Arc<Node>,
+        user: UserId,
+        groups: Vec<GroupId>,
+        ttl: Duration,
+    ) -> Result<String, AccountError> {
+        let lifetimes = Lifetimes { default: ttl, ..*node.database().authenticator().lifetimes() };
+        let new = NewToken { scopes: Some(ScopeSet::everything()), ..NewToken::default() };
+        let (admin, replicated) =
+            (AccountAdmin::for_user(node, user), replicated_up_to(node).await);
+        let (created, _record) =
+            admin.prepare_token(new, lifetimes, Some(groups), Vec::new(), replicated)?;
+        Ok(created.token)
+    }
+
+    pub(super) async fn issue_token(
         &self,
         new: NewToken,
         lifetimes: Lifetimes,
         groups: Option<Vec<GroupId>>,
+        via: Vec<Ancestor>,
     ) -> Result<CreatedToken, AccountError> {
         let replicated = replicated_up_to(self.node).await;
-        let (created, write) = self.prepare_token(new, lifetimes, groups, replicated)?;
+        let (created, write) = self.prepare_token(new, lifetimes, groups, via, replicated)?;
         self.write(vec![write]).await?;
         Ok(created)
     }
@@ -108,6 +126,7 @@ impl AccountAdmin<'_> {
         new: NewToken,
         lifetimes: Lifetimes,
         groups: Option<Vec<GroupId>>,
+        via: Vec<Ancestor>,
         replicated: Timestamp,
     ) -> Result<(CreatedToken, Write), AccountError> {
         let authenticator = self.node.database().authenticator();
@@ -140,12 +159,14 @@ impl AccountAdmin<'_> {
             issued_at: iat,
             expires_at: exp,
             groups: groups.clone(),
+            via: via.clone(),
             last_used: None,
         };
         // A start from a clock that was ahead would invalidate the token once that clock is corrected.
         let iat = if is_lasting(iat, exp) { UnixSeconds(0) } else { iat };
         let (iss, aud) = (ISSUER.to_owned(), cluster_keys.cluster.to_string());
-        let claims = Claims { iss, aud, sub: user.id, scopes, iat, exp, jti: record.id, groups };
+        let claims =
+            Claims { iss, aud, sub: user.id, scopes, iat, exp, jti: record.id, groups, via };
         let token = cluster_keys.sign(key, &claims).ok_or(AccountError::NoKey)?;
         let write = put(&AccountRecord::Token(record.clone()), Condition::Absent, now)?;
         Ok((CreatedToken { token, record }, write))
@@ -163,85 +184,6 @@ impl AccountAdmin<'_> {
             None => own().ok_or(AccountError::UserMissing)?,
         };
         if found.disabled { Err(AccountError::Disabled(found.name.clone())) } else { Ok(found) }
-    }
-
-    /// Revokes a token, also if its record has not arrived: a node accepts a token by its signature alone.
-    ///
-    /// # Errors
-    ///
-    /// The token is revoked already, or it belongs to another user and has a scope that the caller lacks. A token that
-    /// this node knows nothing about may have any scope.
-    pub async fn revoke_token(&self, id: TokenId) -> Result<(), AccountError> {
-        self.check_revokes(id)?;
-        self.revoke_ids(&[id]).await
-    }
-
-    /// Revokes all tokens of a user, also those without a record here.
-    ///
-    /// # Errors
-    ///
-    /// The user does not exist, or has a scope that the caller lacks.
-    pub async fn revoke_tokens_of(&self, name: &Name) -> Result<RevokedTokens, AccountError> {
-        let (authenticator, now) =
-            (self.node.database().authenticator(), self.node.database().now());
-        let user = find_user(&authenticator.directory(), name, now)?.clone();
-        if self.user != Some(user.id) {
-            may_change(&self.scopes, &self.reach_of(&user), &ScopeSet::EMPTY)?;
-        }
-        let next = authenticator.directory().generation(user.id).next(now);
-        let revocation = AccountRecord::Revocation(next.revocation(user.id));
-        self.write(vec![put(&revocation, Condition::Always, now)?]).await?;
-        let (ids, issued_for) = {
-            let directory = authenticator.directory();
-            let ids = directory.token_records(user.id).map(|token| token.id);
-            let ids = ids.filter(|id| directory.is_token_revoked(user.id, *id, now));
-            let issued_for = directory
-                .tokens(now)
-                .filter(|token| token.issued_by == user.id && token.user != user.id)
-                .filter_map(|token| Some(directory.user_by_id(token.user, now)?.name.to_string()));
-            (ids.collect::<Vec<_>>(), issued_for.collect::<BTreeSet<_>>())
-        };
-        // This deletes their records, and also ends a token whose generation has not arrived here.
-        for part in ids.chunks(REVOKED_AT_ONCE) {
-            self.revoke_ids(part).await?;
-        }
-        let revoked = ids.into_iter().map(TokenId::uuid).collect();
-        Ok(RevokedTokens { revoked, issued_for: issued_for.into_iter().collect() })
-    }
-
-    async fn revoke_ids(&self, ids: &[TokenId]) -> Result<(), AccountError> {
-        let mut writes = Vec::new();
-        for id in ids {
-            let revocation = AccountRecord::Revocation(Revocation::token(*id));
-            writes.push(put(&revocation, Condition::Always, self.node.database().now())?);
-            writes.push(delete(&AccountPath::Token(*id))?);
-        }
-        self.write(writes).await
-    }
-
-    fn check_revokes(&self, id: TokenId) -> Result<(), AccountError> {
-        let authenticator = self.node.database().authenticator();
-        let now = self.node.database().now();
-        let directory = authenticator.directory();
-        if directory.is_revoked(&Revoked::Token(id), now) {
-            return Err(AccountError::NoToken(id));
-        }
-        let recorded = directory.token(id, now);
-        let recorded = recorded.map(|token| (token.user, token.scopes.clone()));
-        let verified = || {
-            let claims = authenticator.verified_claims(id)?;
-            Some((claims.sub, claims.scopes))
-        };
-        let Some((user, scopes)) = recorded.or_else(verified) else {
-            let may_revoke_any = Right::all().all(|right| self.scopes.covers(&Scope::of(right)));
-            return may_revoke_any.then_some(()).ok_or(AccountError::UnknownToken(id));
-        };
-        if self.user != Some(user) {
-            let holds = directory.user_by_id(user, now).map(|user| directory.scopes_of(user));
-            let permits = scopes.intersection(&holds.unwrap_or(ScopeSet::EMPTY));
-            may_change(&self.scopes, &permits, &ScopeSet::EMPTY)?;
-        }
-        Ok(())
     }
 
     /// Creates a signing key, which signs tokens once every member has it. With `revoke_old`, revokes all other keys,

@@ -56,7 +56,8 @@ fn of_enrolments(database: &Database) -> Vec<Problem> {
     let problems = known.enrolments.iter().filter_map(|(user, file)| {
         let User { name, disabled, .. } = directory.user_by_id(*user, now)?;
         let is_ending = now < file.expires && file.expires.since(now) < ENROLMENT_NOTICE;
-        (is_ending && !disabled && known.uses_of(file) < file.uses).then(|| {
+        let is_open = !disabled && !file.is_revoked(*user, &directory, now);
+        (is_ending && is_open && known.uses_of(file) < file.uses).then(|| {
             let (name, end) = (name.as_str(), utc(file.expires.0));
             Problem::new(
                 Code::EnrolmentExpiring,

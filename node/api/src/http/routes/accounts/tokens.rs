@@ -15,9 +15,13 @@ use kvs_runtime::node::accounts::{AccountError, NewToken, find_user};
 use super::{PageQuery, admin, existing_name, parse_scopes};
 use crate::http::handler::response::{json, json_with_status, no_content};
 use crate::http::handler::{acks, json_body, ttl};
-use crate::http::openapi::describe::{Description, response_with, text};
+use crate::http::openapi::describe::{Description, response_with, switch, text};
 use crate::http::{Call, HandlerResult, Problem};
 use crate::operations::{Error, lasting};
+
+const DESCENDANTS: &str = "The descendants of a token are the tokens, invitations and enrolment files that were \
+                           created with it, the edges that have joined with these, and their descendants.";
+const DRY_RUN: &str = "Only return what would be revoked.";
 
 /// `GET /api/tokens`.
 pub(crate) async fn list(mut call: Call) -> HandlerResult {
@@ -110,8 +114,18 @@ pub(crate) fn describe_read(operation: Description) -> Description {
 
 /// `DELETE /api/tokens/{token}`.
 pub(crate) async fn revoke(mut call: Call, id: String) -> HandlerResult {
+    let is_dry_run = call.query.take_switch("dry_run")?;
+    let keeps_descendants = call.query.take_switch("keep_descendants")?;
     let acks = acks::of_parameter(&mut call).await?;
-    admin(&call).revoke_token(parse_id(&id)?).await?;
+    let (admin, id) = (admin(&call), parse_id(&id)?);
+    match (is_dry_run, keeps_descendants) {
+        (true, true) => {
+            return Err(Problem::query("dry_run", "cannot be used with keep_descendants"));
+        }
+        (true, false) => return json(&admin.plan_revocation(id)?.summary),
+        (false, true) => admin.retire_token(id).await?,
+        (false, false) => drop(admin.revoke(admin.plan_revocation(id)?).await?),
+    }
     Ok(acks::wait(&call, acks, no_content()).await)
 }
 
@@ -120,15 +134,24 @@ pub(crate) fn describe_revoke(operation: Description) -> Description {
                    they receive the revocation. For a caller with all scopes, the node need not \
                    know the token.";
     acks::describe_without_default(operation)
-        .summary("Revokes a token")
+        .summary("Revokes a token, and all that descends from it")
+        .details(DESCENDANTS)
+        .query("dry_run", switch(), DRY_RUN)
+        .query("keep_descendants", switch(), "Revoke only the token itself, which has not leaked.")
+        .answers::<RevokedTokens>(200, "With `dry_run`: what would be revoked.")
         .answers_with(204, response_with(revoked, &[]))
 }
 
 /// `DELETE /api/users/{name}/tokens`.
 pub(crate) async fn revoke_all(mut call: Call, name: String) -> HandlerResult {
+    let is_dry_run = call.query.take_switch("dry_run")?;
     let acks = acks::of_parameter(&mut call).await?;
-    let revoked = admin(&call).revoke_tokens_of(&existing_name("user", &name)?).await?;
-    let response = json(&revoked)?;
+    let admin = admin(&call);
+    let plan = admin.plan_revocation_of_user(&existing_name("user", &name)?)?;
+    if is_dry_run {
+        return json(&plan.summary);
+    }
+    let response = json(&admin.revoke(plan).await?)?;
     Ok(acks::wait(&call, acks, response).await)
 }
 
@@ -136,7 +159,9 @@ pub(crate) fn describe_revoke_all(operation: Description) -> Description {
     let revoked = "The tokens were revoked, including those that this node has no record of, and \
                    those that other nodes create before they receive the revocation.";
     acks::describe_without_default(operation)
-        .summary("Revokes all tokens of a user")
+        .summary("Revokes all tokens of a user, and all that the user has created")
+        .details(DESCENDANTS)
+        .query("dry_run", switch(), DRY_RUN)
         .answers::<RevokedTokens>(200, revoked)
 }
 

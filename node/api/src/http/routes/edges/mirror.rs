@@ -27,7 +27,8 @@ pub(crate) async fn answer(mut call: Call) -> HandlerResult {
         Request::Changes(follow) => return changes::answer(call, follow).await,
         // Boxed: thousands of waiting requests would otherwise keep the memory for these.
         Request::Report(report) => {
-            Response::Report(Box::pin(report::accept(&edge, *report)).await?.into())
+            let accepting = report::accept(&edge, *report, &call.shared.logins);
+            Response::Report(Box::pin(accepting).await?.into())
         }
         Request::Compare { range, digest } => {
             let comparing = mirror::compare(&edge, &range, digest);
