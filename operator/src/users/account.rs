@@ -165,8 +165,14 @@ pub(crate) async fn issue(
     node.post("/api/tokens", Some(&wanted)).await
 }
 
+/// Ends the token alone: it has not leaked, so the applications that were set up with it keep running.
 pub(crate) async fn revoke(node: &NodeApi<'_>, id: Uuid) -> Result<(), ApiError> {
-    node.delete(&path("tokens", &id.to_string())).await
+    let token = path("tokens", &id.to_string());
+    match node.delete(&format!("{token}?keep_descendants=true")).await {
+        // Release 0.5 does not know the parameter, and ends no descendants.
+        Err(ApiError::Problem(problem)) if problem.status == 400 => node.delete(&token).await,
+        other => other,
+    }
 }
 
 fn path(of: &str, name: &str) -> String {
