@@ -125,8 +125,8 @@ impl Revoke {
         self.target.acks.note_other_sites(client).await;
         if !issued_for.is_empty() {
             output::notice(format_args!(
-                "These users have tokens that stay valid, since releases before 0.6 have not recorded with which token \
-                 they were created: {}. If a token was stolen, run `kvs token revoke --user` for each of them.",
+                "These users have tokens that stay valid, although a revoked token may have created them before the \
+                 upgrade to 0.6: {}. If it was stolen, run `kvs token revoke --user` for each of them.",
                 format::names(issued_for)
             ));
         }

@@ -53,6 +53,7 @@ pub struct Token {
     /// Its `jti`.
     pub id: TokenId,
     pub user: UserId,
+    /// The nil id for the admin socket and the node itself. Releases before 0.6 have the token's user in that case.
     pub issued_by: UserId,
     /// Limits what the token may be used for; the user needs the same scopes.
     pub scopes: ScopeSet,

@@ -224,3 +224,21 @@ async fn the_secret_of_an_enrolled_edge_ends_with_its_tokens_but_not_with_its_en
     }
     node.stop().await;
 }
+
+#[tokio::test]
+async fn a_revocation_names_the_users_of_tokens_without_ancestors_that_it_may_have_missed() {
+    let node = SecuredNode::start().await;
+    let stolen = node.user("ann", &["*"]).await;
+    node.by_socket("POST /api/tokens", r#"{"user":"ann"}"#).await.expect(201);
+    let preview = format!("DELETE /api/tokens/{}?dry_run", node.id_of(&stolen).await);
+    let named = async || node.as_root(&preview, "").await.expect(200).json()["issued_for"].clone();
+    assert_eq!(named().await, json!([]));
+
+    // Its use gives this token a record like those of release 0.5.
+    let (jti, claims) = (TokenId::new(Uuid::new_v4()), SecuredNode::claims(&stolen));
+    let exp = UnixSeconds(claims.iat.0 + 30 * 24 * 60 * 60);
+    let successor = node.sign(&Claims { jti, exp, via: Vec::new(), ..claims });
+    node.call(&successor, "GET /api/whoami", "").await.expect(200);
+    crate::wait::until("ann is named", async || named().await == json!(["ann"])).await;
+    node.stop().await;
+}

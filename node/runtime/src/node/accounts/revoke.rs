@@ -214,7 +214,7 @@ fn describe(known: Credentials<'_>, one: Credential<'_>) -> Option<(Descendant, 
 }
 
 /// The users of tokens that one of the `ended` may have created. Releases before 0.6 have recorded only who created a
-/// token, and not with which token.
+/// token, and not with which token. Those of sign-ins, which have groups, come from no other.
 fn untraceable(known: Credentials<'_>, ended: &BTreeSet<TokenId>) -> Vec<String> {
     let Credentials { directory, now, .. } = known;
     let mut since = BTreeMap::<UserId, UnixSeconds>::new();
@@ -226,7 +226,7 @@ fn untraceable(known: Credentials<'_>, ended: &BTreeSet<TokenId>) -> Vec<String>
     }
     let is_suspect = |token: &&Token| {
         token.via.is_empty()
-            && token.issued_by != token.user
+            && token.groups.is_none()
             && since.get(&token.issued_by).is_some_and(|start| *start <= token.issued_at)
             && !ended.contains(&token.id)
     };

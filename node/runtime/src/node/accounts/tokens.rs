@@ -153,7 +153,7 @@ impl AccountAdmin<'_> {
         let record = Token {
             id: directory.generation(user.id).token_id(Uuid::new_v4()),
             user: user.id,
-            issued_by: self.user.unwrap_or(user.id),
+            issued_by: self.user.unwrap_or(UserId::new(Uuid::nil())),
             scopes: scopes.clone(),
             kid: key.kid.clone(),
             issued_at: iat,
