@@ -32,7 +32,12 @@ async fn a_revocation_names_the_members_that_are_too_old_for_it() {
         &json!({ "members": [member("db1", "0.5.0"), member("db2", "0.4.0")] }),
     );
     node.respond_with("/api/users/ann/tokens", &json!({ "revoked": [], "issued_for": [] }));
+    node.fails("/api/users/ann/tokens?dry_run=true", 400);
     let revoked =
         machine.kvs(["token", "revoke", "--user", "ann", "--server", &node.url]).assert().success();
     assert!(stderr(&revoked).contains("until you upgrade them: db2"), "{revoked:?}");
+    assert!(
+        stderr(&revoked).contains("leaves valid what a revoked token has created"),
+        "{revoked:?}"
+    );
 }
