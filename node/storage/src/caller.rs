@@ -44,6 +44,7 @@ impl AuthenticatedUser {
             exp: UnixSeconds(UnixSeconds::of(now).0 + 24 * 60 * 60),
             jti: TokenId::new(Uuid::nil()),
             groups: None,
+            via: Vec::new(),
         };
         Self::new(name, rights, KeyId::none(), claims)
     }

@@ -189,9 +189,10 @@ const fn account_code(error: &AccountError) -> ErrorCode {
         | AccountError::NoToken(_)
         | AccountError::UnknownToken(_)
         | AccountError::NotMember { .. } => C::AccountUnknown,
-        AccountError::UserMissing | AccountError::Ttl(_) | AccountError::Disabled(_) => {
-            C::ContentWrong
-        }
+        AccountError::UserMissing
+        | AccountError::Ttl(_)
+        | AccountError::Ancestors(_)
+        | AccountError::Disabled(_) => C::ContentWrong,
         AccountError::NoKey => C::NoSigningKey,
         AccountError::Contended => C::Contended,
         // `From<AccountError>` converts these to other problems.

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    AccountPath, AccountRecord, Generation, Group, KeyId, Name, Revocation, Revoked, SigningKey,
-    Token, User,
+    AccountPath, AccountRecord, Ancestor, Generation, Group, KeyId, Name, Revocation, Revoked,
+    SigningKey, Token, User,
 };
 use crate::clock::{Timestamp, UnixMillis};
 use crate::id::{GroupId, TokenId, UserId};
@@ -24,6 +24,8 @@ pub struct Directory {
     tokens: BTreeMap<TokenId, Token>,
     keys: BTreeMap<KeyId, (Timestamp, SigningKey)>,
     revoked: BTreeMap<Revoked, UnixMillis>,
+    /// The tokens whose revocation includes their descendants.
+    revoked_lines: BTreeSet<TokenId>,
 }
 
 /// What an authenticated user may do, before permission bits are checked.
@@ -88,6 +90,11 @@ impl Directory {
     fn revoke(&mut self, revocation: &Revocation) {
         let until = self.revoked.entry(revocation.what.clone()).or_default();
         *until = (*until).max(revocation.until);
+        if let Revoked::Token(token) = revocation.what
+            && revocation.includes_descendants()
+        {
+            self.revoked_lines.insert(token);
+        }
     }
 
     /// Drops expired tokens, and revocations that no longer matter.
@@ -117,6 +124,20 @@ impl Directory {
     pub fn is_token_revoked(&self, user: UserId, token: TokenId, now: UnixMillis) -> bool {
         self.is_revoked(&Revoked::Token(token), now)
             || Generation::of_token(token) < self.generation(user)
+    }
+
+    pub fn is_revoked_with_descendants(&self, token: TokenId) -> bool {
+        self.revoked_lines.contains(&token)
+    }
+
+    /// Whether a credential of `user` has ended with one of its ancestors. An ancestor of the same user has the generation
+    /// of the credential itself, or none that counts.
+    pub fn has_revoked_ancestor(&self, user: UserId, via: &[Ancestor]) -> bool {
+        via.iter().any(|ancestor| {
+            self.is_revoked_with_descendants(ancestor.token)
+                || ancestor.user != user
+                    && Generation::of_token(ancestor.token) < self.generation(ancestor.user)
+        })
     }
 
     /// The user of that name, also if disabled. A deleted user is not found, even if a concurrent
@@ -155,7 +176,10 @@ impl Directory {
     /// A token that has not expired and is not revoked. Its record can arrive after its revocation.
     pub fn token(&self, token: TokenId, now: UnixMillis) -> Option<&Token> {
         let found = self.tokens.get(&token).filter(|token| now < token.expires_at.millis());
-        found.filter(|found| !self.is_token_revoked(found.user, token, now))
+        found.filter(|found| {
+            !self.is_token_revoked(found.user, token, now)
+                && !self.has_revoked_ancestor(found.user, &found.via)
+        })
     }
 
     /// Every signing key that is not revoked, oldest first.
@@ -202,9 +226,14 @@ impl Directory {
         token.scopes.intersection(&held)
     }
 
-    /// The records of a user's tokens, also of earlier generations.
-    pub fn token_records(&self, user: UserId) -> impl Iterator<Item = &Token> {
-        self.tokens.values().filter(move |token| token.user == user)
+    /// The records of all tokens, valid or not.
+    pub fn token_records(&self) -> impl Iterator<Item = &Token> {
+        self.tokens.values()
+    }
+
+    /// One of [`Self::token_records`].
+    pub fn token_record(&self, token: TokenId) -> Option<&Token> {
+        self.tokens.get(&token)
     }
 
     /// The tokens that last until they are revoked, with their users.
@@ -241,8 +270,8 @@ impl Directory {
         self.groups_of(user.id).fold(user.scopes.clone(), |all, group| all.union(&group.scopes))
     }
 
-    /// The rights of a token with valid `claims` and a valid signature by `kid`. Fails if the token
-    /// or its key is revoked, or the user deleted or disabled.
+    /// The rights of a token with valid `claims` and a valid signature by `kid`. Fails if the token,
+    /// an ancestor or its key is revoked, or the user deleted or disabled.
     pub fn rights(
         &self,
         kid: &KeyId,
@@ -250,6 +279,7 @@ impl Directory {
         now: UnixMillis,
     ) -> Result<Rights, TokenError> {
         if self.is_token_revoked(claims.sub, claims.jti, now)
+            || self.has_revoked_ancestor(claims.sub, &claims.via)
             || self.is_revoked(&Revoked::Key(kid.clone()), now)
         {
             return Err(TokenError::Revoked);

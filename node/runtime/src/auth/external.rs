@@ -113,5 +113,6 @@ fn claims_of(external: &ExternalIdentity, rights: &Rights, now: UnixMillis) -> C
         exp: external.period.end,
         jti: TokenId::new(Uuid::nil()),
         groups: None,
+        via: Vec::new(),
     }
 }

@@ -1,8 +1,12 @@
 //! The tokens of an edge's applications, and those of the edge itself.
 
+use std::fs;
+
 use kvs_client::Client;
 
-use super::{AUTH, DAY, Hub, SHOP, administrator, start_edge, until_status, until_value};
+use super::{
+    AUTH, DAY, Hub, SHOP, administrator, start_edge, until_error, until_status, until_value,
+};
 use crate::cluster::lasting::{lasting_token, until_revoked};
 use crate::support::TestClock;
 
@@ -36,6 +40,29 @@ async fn revoking_the_tokens_of_an_edge_locks_it_out_until_it_is_invited_again()
     edge.stop().await;
     hub.invite(SHOP);
     start_edge(&home).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_device_that_uses_a_later_invitation_ends_the_earlier_one() {
+    let hub = Hub::start("").await;
+    let (_, old) = hub.shop("").await;
+    // The device now has another token than that of its invitation.
+    hub.run("token rotate-key --revoke-old");
+    let file = hub.site.path("later.edge");
+    fs::write(&file, hub.run("edge invite shop")).unwrap();
+    hub.put("catalog/a", "2").await;
+    old.wait_for_value("catalog/a", "2").await;
+
+    let new = start_edge(&hub.site.home(3, &format!("edge_file: {}\n", file.display()))).await;
+    hub.put("catalog/a", "3").await;
+    new.wait_for_value("catalog/a", "3").await;
+    until_error(&old, "revoked").await;
+    assert_eq!(old.text("catalog/a").await.unwrap(), "2");
+
+    hub.invite("shop");
+    until_error(&new, "revoked").await;
+    old.put("state/b", "1").await;
+    until_value(&hub.root, "state/b", Some("1")).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

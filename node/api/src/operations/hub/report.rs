@@ -6,11 +6,12 @@ use kvs_edge::fleet::Route;
 use kvs_edge::message::{Assignment, Contact, Known, Report, Welcome};
 use kvs_edge::mirror::Fault;
 use kvs_edge::status::{MAX_EVENTS, REPORT_INTERVAL};
+use kvs_runtime::database::edges::terms::Secret;
 use kvs_runtime::database::edges::{EdgeRecord, Received, StoredReport};
-use kvs_runtime::node::accounts::AccountAdmin;
 
+use super::login::Logins;
 use super::terms::{self, known};
-use super::{InvitedCaller, delivery, login};
+use super::{InvitedCaller, delivery, device};
 use crate::operations::Error;
 
 /// An edge may be stolen, and every node keeps the reports in memory.
@@ -19,7 +20,11 @@ const MAX_MACHINES: usize = 10_000;
 /// What a profile may have beyond the prefixes and addresses that the hub has assigned.
 const MAX_PROFILE_BYTES: usize = 4 << 10;
 
-pub(crate) async fn accept(edge: &InvitedCaller<'_>, mut report: Report) -> Result<Welcome, Error> {
+pub(crate) async fn accept(
+    edge: &InvitedCaller<'_>,
+    mut report: Report,
+    logins: &Logins,
+) -> Result<Welcome, Error> {
     shorten(edge, &mut report);
     let (context, database) = (edge.context, edge.context.database());
     let _turn = edge.turn().await;
@@ -30,22 +35,24 @@ pub(crate) async fn accept(edge: &InvitedCaller<'_>, mut report: Report) -> Resu
         note_refusal(edge, machine, report, last).await?;
         return Err(Error::EdgeTooOld);
     };
-    let mut welcome = greet(edge, &report, last.as_ref())?;
+    let secret = device::current_secret(edge, &report);
+    let mut welcome = greet(edge, &report, last.as_ref(), secret.as_ref())?;
     report.contact = Some(welcome.contact);
     // Edges can still pull from a node whose writes others would refuse.
     if context.node.check_writable().is_ok() {
+        if let Some(secret) = &secret {
+            device::adopt(edge, secret).await?;
+        }
         if welcome.is_replaced {
             super::save(context, &[EdgeRecord::Displaced(edge.user, report.into())]).await?;
         } else if last.is_some() || has_room(edge) {
             let stored = complete(edge, report, last);
             welcome.lacks_profile = stored.report.profile.is_none();
-            let mut records = consequences(edge, &stored.report);
+            let mut records = Vec::from_iter(drained(edge, &stored.report));
             records.push(EdgeRecord::Report(edge.user, machine.clone(), stored.into()));
             super::save(context, &records).await?;
         }
-        if let Some(user) = context.caller.authenticated() {
-            welcome.token = AccountAdmin::renew_edge_token(&context.node, user).await?;
-        }
+        welcome.token = device::renewed_token(edge, secret.as_ref(), logins).await?;
     }
     let received = edge.last_report(machine.as_ref()).map(|last| last.at);
     welcome.received = Some(received.unwrap_or_else(|| database.times().timestamp));
@@ -96,6 +103,7 @@ fn greet(
     edge: &InvitedCaller<'_>,
     report: &Report,
     last: Option<&Received>,
+    secret: Option<&Secret>,
 ) -> Result<Welcome, Error> {
     let (node, database, earlier) = (&edge.context.node, edge.context.database(), report.contact);
     if earlier.is_some_and(|earlier| !database.edges().is_edge(earlier.user)) {
@@ -106,7 +114,11 @@ fn greet(
     let other = last.filter(|last| !edge.terms.grant.shared && last.report.store != report.store);
     // A device that was given the wrong invitation frees the name when it joins with its own.
     let is_replaced = other.is_some_and(|Received { report, at, .. }| {
+        // A later invitation takes the name back.
+        let theirs = report.profile.as_ref().and_then(|profile| profile.secret.as_ref());
+        let has_ended = secret.zip(theirs).is_some_and(|(own, theirs)| own.hash != *theirs);
         report.contact.is_some_and(|other| other.joined > joined)
+            && !has_ended
             && !database
                 .edges()
                 .read()
@@ -153,17 +165,13 @@ fn complete(edge: &InvitedCaller<'_>, report: Report, last: Option<Received>) ->
     StoredReport { report, current_at, interleaved }
 }
 
-/// The other records that a report changes.
-fn consequences(edge: &InvitedCaller<'_>, report: &Report) -> Vec<EdgeRecord> {
-    let (Some(Known(stamp, ..)), Some(profile)) = (report.known, &report.profile) else {
-        return Vec::new();
-    };
+/// The record that the edge has given up its former pushed prefixes, if this report shows that.
+fn drained(edge: &InvitedCaller<'_>, report: &Report) -> Option<EdgeRecord> {
+    let (Known(stamp, ..), profile) = (report.known?, report.profile.as_ref()?);
     let is_drained = !edge.terms.draining.is_empty()
         && stamp == edge.stamp()
         && profile.grant.push.iter().all(|prefix| edge.terms.grants_push(prefix));
-    let drained = is_drained.then(|| EdgeRecord::Drained(edge.user, edge.terms.revision));
-    let secret = profile.secret.as_ref().and_then(|hash| login::register(edge, hash));
-    drained.into_iter().chain(secret).collect()
+    is_drained.then(|| EdgeRecord::Drained(edge.user, edge.terms.revision))
 }
 
 async fn assignment(

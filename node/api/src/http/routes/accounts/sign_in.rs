@@ -94,7 +94,7 @@ pub(crate) async fn end(call: Call) -> HandlerResult {
     let user = call.caller.authenticated().filter(|user| user.claims.groups.is_some());
     let user = user.ok_or_else(|| Error::Content("the token is not from a sign-in".to_owned()))?;
     check_writable(&call.node)?;
-    admin(&call).revoke_token(user.claims.jti).await?;
+    admin(&call).retire_token(user.claims.jti).await?;
     Ok(no_content())
 }
 
