@@ -12,6 +12,7 @@ pub mod metadata;
 pub mod name;
 mod named;
 pub mod network;
+pub mod privacy;
 pub mod release;
 pub mod scope;
 pub mod secret;
@@ -22,6 +23,7 @@ pub use clock::{HybridClock, Timestamp, UnixMillis};
 pub use id::{GroupId, NodeId, TokenId, UserId, VersionId};
 pub use key::{Key, KeyError, Kind, Prefix, RecordId};
 pub use metadata::{Meta, Mode};
+pub use privacy::{GroupTag, Privacy};
 pub use scope::{Right, Scope, ScopeSet};
 pub use site::SiteName;
 

@@ -98,6 +98,8 @@ const LETTERS: [u8; 4] = *b"cdwr";
 impl Mode {
     /// `cdwr--wr---r`: applies if nothing else is set.
     pub const DEFAULT: Self = Self(0xF31);
+    /// `cdwr--------`: only for the owner.
+    pub const PRIVATE: Self = Self(0xF00);
 
     pub fn from_bits(bits: u64) -> Result<Self, ModeError> {
         match u16::try_from(bits) {

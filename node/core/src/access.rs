@@ -15,6 +15,8 @@
 //! 7. A key without an owner and without governing metadata has no permission bits.
 //! 8. `admin:resources:read` replaces the read bit, `admin:resources:update` the others.
 //! 9. The first class that the client belongs to decides: owner, group, others.
+//! 10. The copy of a private key of another store has no owner. Unless rule 8 applies, it is also closed to all but
+//!     the members of the group that its [`Privacy`] names.
 //!
 //! A key is governed by its own metadata, else by that of the nearest ancestor that has some, else
 //! by the default mode. For `create`, the nearest ancestor with metadata is checked as if it were
@@ -24,13 +26,16 @@ use crate::clock::UnixMillis;
 use crate::id::{GroupId, UserId};
 use crate::key::Key;
 use crate::metadata::{Class, Meta, Mode, Permission};
+use crate::privacy::{GroupTag, Privacy};
 use crate::scope::{Right, ScopeSet};
 
+mod privacy;
 mod reason;
 
 #[cfg(test)]
 mod tests;
 
+pub use self::privacy::{GroupTags, group_tag};
 pub use self::reason::{MetadataSource, Reason};
 
 /// Who makes a request.
@@ -41,6 +46,8 @@ pub enum Principal<'a> {
     User {
         id: UserId,
         groups: &'a [GroupId],
+        /// Those of the same groups.
+        group_tags: &'a [GroupTag],
         /// Those of the token that the user and their groups also have.
         scopes: &'a ScopeSet,
         /// When the token ends, and with it every stream that it opened.
@@ -237,6 +244,9 @@ fn bits(principal: &Principal<'_>, action: Action, resource: &Resource<'_>) -> A
     if let Some(right) = bypassing_right(principal, permission, resource) {
         return AccessDecision::Allowed(Reason::ScopeReplacesBits(right));
     }
+    if permission != Permission::Create && resource.keeps_out(principal) {
+        return AccessDecision::Denied(Reason::PrivateCopy);
+    }
     let today = bit(principal, permission, &resource.effective_mode(permission));
     match (permission, resource.former_owner) {
         (Permission::Read, Some(owner)) if today.is_allowed() => {
@@ -313,6 +323,8 @@ pub struct Resource<'a> {
     /// The owner of the revision to be read or restored. Today's metadata must then permit reading
     /// with either owner. Otherwise a user could read another's old value by writing the key anew.
     pub former_owner: Option<UserId>,
+    /// [`GoverningMetadata::mode_depth`] of the metadata that governs it, or 0.
+    pub mode_depth: usize,
 }
 
 /// An ancestor with metadata.
@@ -322,6 +334,8 @@ pub struct GoverningMetadata {
     pub meta: Meta,
     /// Who first wrote its value; without a value, its metadata.
     pub first_writer: Option<UserId>,
+    /// The number of segments of its key if a client has set the mode there, and otherwise 0.
+    pub mode_depth: usize,
 }
 
 impl<'a> Resource<'a> {
@@ -334,6 +348,7 @@ impl<'a> Resource<'a> {
             own: None,
             above: None,
             former_owner: None,
+            mode_depth: 0,
         }
     }
 
@@ -387,5 +402,6 @@ impl<'a> Resource<'a> {
 }
 
 fn mode_of<'a>(source: Option<&'a Key>, meta: &Meta, owner: Option<UserId>) -> EffectiveMode<'a> {
+    let owner = owner.filter(|owner| Privacy::of_owner(*owner).is_none());
     EffectiveMode { source, owner, group: meta.group, mode: meta.effective_mode() }
 }

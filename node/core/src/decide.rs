@@ -42,6 +42,8 @@ pub enum Command {
     /// The command is a step of a rollback, and its version gets this owner. The earlier value must not become that of a
     /// user who has created the key anew since.
     Rollback(Option<UserId>, Box<Self>),
+    /// The version of the command gets this owner, which is how a copy gains or loses its [`Privacy`](crate::Privacy).
+    OwnedBy(Option<UserId>, Box<Self>),
 }
 
 /// The facts that access was granted on. Write access to a key depends on whether it exists and on
@@ -233,7 +235,7 @@ pub fn decide(current: Option<&Head>, command: Command, context: &WriteContext<'
         Command::Delete { condition, uuid } => delete(current, &condition, uuid, context),
         Command::Edit(edited, command) => decide(current, *command, context)
             .map(|version| fields::edit(current, version, &edited, context.purge_horizon)),
-        Command::Rollback(owner, command) => {
+        Command::Rollback(owner, command) | Command::OwnedBy(owner, command) => {
             decide(current, *command, context).map(|version| Version { owner, ..version })
         }
         Command::Merge(version) => merge_in(current, version),

@@ -243,6 +243,7 @@ impl Caller {
             Principal::User(user) => access::Principal::User {
                 id: user.rights.user,
                 groups: &user.rights.groups,
+                group_tags: &user.rights.group_tags,
                 scopes: &user.rights.scopes,
                 expires_at: user.claims.exp.millis(),
             },
@@ -265,8 +266,12 @@ mod tests {
 
     #[test]
     fn a_hypothetical_user_does_not_expire_while_its_rights_are_explained() {
-        let rights =
-            Rights { user: UserId::new(Uuid::nil()), groups: Vec::new(), scopes: ScopeSet::EMPTY };
+        let rights = Rights {
+            user: UserId::new(Uuid::nil()),
+            groups: Vec::new(),
+            group_tags: Vec::new(),
+            scopes: ScopeSet::EMPTY,
+        };
         let user = AuthenticatedUser::hypothetical("bob".parse().unwrap(), rights, UnixMillis(999));
         let settings = AccessSettings { auth: true, anonymous_read: false, anonymous_write: false };
         let (caller, key) = (Caller::of_user(Arc::new(user), settings), Key::client("a").unwrap());

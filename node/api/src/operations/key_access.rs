@@ -153,7 +153,11 @@ fn denial_for(context: &Context, key: &Key, acl: &AclContext, reason: &Reason) -
     let now = context.database().now();
     let is_by_mode = matches!(
         reason,
-        Reason::Bit { .. } | Reason::NotOwner(_) | Reason::AboveOthers | Reason::ForeignGroup(_)
+        Reason::Bit { .. }
+            | Reason::PrivateCopy
+            | Reason::NotOwner(_)
+            | Reason::AboveOthers
+            | Reason::ForeignGroup(_)
     );
     if is_by_mode && context.caller.is_anonymous() {
         return Denial::MissingCredentials.into();
@@ -173,7 +177,10 @@ fn denial_for(context: &Context, key: &Key, acl: &AclContext, reason: &Reason) -
 pub(crate) fn hide_key(context: &Context, key: &Key, acl: &AclContext, error: Error) -> Error {
     let is_by_mode = matches!(
         &error,
-        Error::Denied(Denial::HiddenKey | Denial::Rule(Reason::Bit { .. } | Reason::NotOwner(_)))
+        Error::Denied(
+            Denial::HiddenKey
+                | Denial::Rule(Reason::Bit { .. } | Reason::PrivateCopy | Reason::NotOwner(_))
+        )
     );
     let decision = context.caller.decide(Action::Read, &acl.to_read(key), context.database().now());
     if !is_by_mode || decision.is_allowed() {

@@ -38,6 +38,8 @@ pub enum Reason {
     AboveOthers,
     /// The user is not in the group that the key is to have.
     ForeignGroup(GroupId),
+    /// The key is the copy of a private key, and the client is not in its group.
+    PrivateCopy,
     /// Allowed: this scope replaces permission bits.
     ScopeReplacesBits(Right),
     /// Allowed: the key has neither an owner nor metadata, so no mode applies to it.
@@ -66,6 +68,7 @@ impl Reason {
             Self::NotOwner(_) => "not-owner",
             Self::AboveOthers => "above-others",
             Self::ForeignGroup(_) => "foreign-group",
+            Self::PrivateCopy => "private-copy",
             Self::ScopeReplacesBits(_) => "over-bits",
             Self::NoModeApplies => "no-bits",
             Self::Bit { .. } => "bit",
@@ -109,6 +112,12 @@ impl fmt::Display for Reason {
                 f,
                 "the principal is not in group {group}; giving a key to it requires \
                  admin:resources:update"
+            ),
+            Self::PrivateCopy => write!(
+                f,
+                "this is the copy of a private key of a hub or an edge, which is open only to \
+                 administrators, and to a group here that has the name of the group that may read the \
+                 original"
             ),
             Self::ScopeReplacesBits(right) => {
                 write!(f, "the scope {right} replaces permission bits")

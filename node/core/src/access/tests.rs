@@ -1,3 +1,4 @@
+mod copies;
 mod model;
 
 use uuid::Uuid;
@@ -35,8 +36,13 @@ fn mode(text: &str) -> Meta {
 /// The decision for user 1 of group 1 with these scopes.
 fn ask(scopes: &[&str], action: Action, resource: &Resource<'_>) -> AccessDecision {
     let (scopes, groups) = (set(scopes), [group(1)]);
-    let principal =
-        Principal::User { id: user(1), groups: &groups, scopes: &scopes, expires_at: LATER };
+    let principal = Principal::User {
+        id: user(1),
+        groups: &groups,
+        group_tags: &[],
+        scopes: &scopes,
+        expires_at: LATER,
+    };
     authorize(ON, &principal, action, resource, NOW)
 }
 
@@ -85,7 +91,7 @@ fn the_first_class_decides_even_if_a_later_one_allows() {
 fn create_is_checked_at_the_nearest_ancestor_with_metadata() {
     let (home, room) = (key("home"), key("home/room"));
     let (meta, open) = (mode("c-----------"), mode("cdwrcdwrcdwr"));
-    let above = GoverningMetadata { key: home, meta, first_writer: Some(user(1)) };
+    let above = GoverningMetadata { key: home, meta, first_writer: Some(user(1)), mode_depth: 1 };
     // Its own metadata would allow it, but does not count.
     let new = Resource { own: Some(&open), above: Some(&above), ..Resource::unwritten(&room) };
     assert!(ask(&["write"], Action::Create, &new).is_allowed());
@@ -181,7 +187,7 @@ fn changing_owners_or_metadata_of_others_requires_an_admin_scope() {
 fn setting_metadata_of_a_new_prefix_requires_create() {
     let (home, room) = (key("home"), key("home/room"));
     let meta = mode("cdwr-----d-r");
-    let closed = GoverningMetadata { key: home, meta, first_writer: Some(user(2)) };
+    let closed = GoverningMetadata { key: home, meta, first_writer: Some(user(2)), mode_depth: 1 };
     let new = Resource { above: Some(&closed), ..Resource::unwritten(&room) };
     assert!(!ask(&["write"], CHMOD, &new).is_allowed());
     let open = GoverningMetadata { meta: mode("cdwr----c---"), ..closed.clone() };
@@ -200,8 +206,13 @@ fn shortening_a_ttl_requires_delete() {
     };
     let both = [Action::Write, Action::Shorten];
     let (scopes, groups) = (set(&["write", "delete"]), [group(1)]);
-    let principal =
-        Principal::User { id: user(1), groups: &groups, scopes: &scopes, expires_at: LATER };
+    let principal = Principal::User {
+        id: user(1),
+        groups: &groups,
+        group_tags: &[],
+        scopes: &scopes,
+        expires_at: LATER,
+    };
     assert!(authorize_all(ON, &principal, &both[..1], &mine, NOW).is_allowed());
     assert!(!authorize_all(ON, &principal, &both, &mine, NOW).is_allowed());
     let open = AccessSettings { anonymous_read: true, anonymous_write: true, ..ON };
@@ -264,8 +275,13 @@ fn anonymous_access_depends_on_settings_and_never_includes_delete() {
 fn a_token_is_refused_from_the_millisecond_of_its_expiry() {
     let (key, scopes) = (key("a"), ScopeSet::everything());
     let free = Resource { has_value: true, ..Resource::unwritten(&key) };
-    let principal =
-        Principal::User { id: user(1), groups: &[], scopes: &scopes, expires_at: LATER };
+    let principal = Principal::User {
+        id: user(1),
+        groups: &[],
+        group_tags: &[],
+        scopes: &scopes,
+        expires_at: LATER,
+    };
     assert!(authorize(ON, &principal, Action::Read, &free, UnixMillis(LATER.0 - 1)).is_allowed());
     assert_eq!(
         authorize(ON, &principal, Action::Read, &free, LATER),
@@ -276,8 +292,13 @@ fn a_token_is_refused_from_the_millisecond_of_its_expiry() {
 #[test]
 fn system_records_are_inaccessible_even_with_auth_off() {
     let (key, scopes) = (Key::system("_system/users/root").unwrap(), ScopeSet::everything());
-    let principal =
-        Principal::User { id: user(1), groups: &[], scopes: &scopes, expires_at: LATER };
+    let principal = Principal::User {
+        id: user(1),
+        groups: &[],
+        group_tags: &[],
+        scopes: &scopes,
+        expires_at: LATER,
+    };
     for auth in [true, false] {
         let settings = AccessSettings { auth, ..ON };
         let decision =

@@ -33,6 +33,8 @@ pub struct Directory {
 pub struct Rights {
     pub user: UserId,
     pub groups: Vec<GroupId>,
+    /// Those of the same groups.
+    pub group_tags: Vec<crate::GroupTag>,
     /// Those of the token that the user and their groups also have.
     pub scopes: ScopeSet,
 }
@@ -292,11 +294,13 @@ impl Directory {
 
     /// All rights of a user whom an issuer counts among the members of `further` groups. Deleted groups are ignored.
     pub fn rights_of(&self, user: &User, further: &[GroupId]) -> Rights {
-        let mut rights = Rights { user: user.id, groups: Vec::new(), scopes: user.scopes.clone() };
+        let (groups, group_tags) = Default::default();
+        let mut rights = Rights { user: user.id, groups, group_tags, scopes: user.scopes.clone() };
         let further = further.iter().filter_map(|id| self.group_by_id(*id));
         for group in self.groups_of(user.id).chain(further) {
             if !rights.groups.contains(&group.id) {
                 rights.groups.push(group.id);
+                rights.group_tags.push(crate::access::group_tag(&group.name));
                 rights.scopes = rights.scopes.union(&group.scopes);
             }
         }

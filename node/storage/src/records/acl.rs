@@ -3,8 +3,11 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
-use kvs_core::access::{Action, GoverningMetadata, Resource};
-use kvs_core::{Body, Head, Key, Kind, Prefix, RecordId, Right, UnixMillis, UserId, Version};
+use kvs_core::access::{Action, GoverningMetadata, GroupTags, Resource};
+use kvs_core::fields::{self, Field};
+use kvs_core::{
+    Body, Head, Key, Kind, Prefix, Privacy, RecordId, Right, UnixMillis, UserId, Version,
+};
 
 use super::meta_keys::Governing;
 use super::{MetaKeys, View, live};
@@ -99,6 +102,7 @@ impl AclContext {
             first_writer: head.map_or(own_writer, |head| head.owner),
             own: self.own.as_ref().map(|own| &own.meta),
             above: self.above.as_deref(),
+            mode_depth: self.own.as_ref().or(self.above.as_ref()).map_or(0, |it| it.mode_depth),
             ..Resource::unwritten(key)
         }
     }
@@ -110,10 +114,12 @@ fn read_governing<E>(
     current: impl Fn(&RecordId) -> Result<Option<Version>, E>,
 ) -> Result<Governing, E> {
     let Some((key, version)) = metadata.governing(key, &current)? else { return Ok(None) };
+    let is_inherited = fields::is_inherited(&version, Field::Mode);
     let Body::Meta(meta) = version.body else { return Ok(None) };
+    let mode_depth = if meta.mode.is_none() || is_inherited { 0 } else { key.segments().count() };
     let value = current(&RecordId::value(key.clone()))?;
     let first_writer = value.map_or(version.owner, |value| value.owner);
-    Ok(Some(Arc::new(GoverningMetadata { key, meta, first_writer })))
+    Ok(Some(Arc::new(GoverningMetadata { key, meta, first_writer, mode_depth })))
 }
 
 /// Decides which keys of a list the caller may read. Neighbours mostly inherit the same metadata and have the same owner, so
@@ -150,11 +156,7 @@ impl<'a> ListAccess<'a> {
         if view.metadata.may_have_own(key) {
             return view.may_read(key, Some(head));
         }
-        let folder = key.lineage().nth(1).unwrap_or_default();
-        if self.folder != folder {
-            self.inherit_from(view.metadata.nearest_above(key), key)?;
-            folder.clone_into(&mut self.folder);
-        }
+        self.enter_folder_of(key)?;
         let scopes = view.caller.authenticated().map(|user| &user.rights.scopes);
         let has = |right| scopes.is_some_and(|scopes| scopes.permits_on(right, key));
         let likeness =
@@ -162,12 +164,7 @@ impl<'a> ListAccess<'a> {
         if let Some((_, may_read)) = self.decided.filter(|(last, _)| *last == likeness) {
             return Ok(may_read);
         }
-        let resource = Resource {
-            has_value: true,
-            first_writer: head.owner,
-            above: self.inherited.as_ref().and_then(|(_, metadata)| metadata.as_deref()),
-            ..Resource::unwritten(key)
-        };
+        let resource = self.inheriting(key, head);
         let may_read = view.caller.decide(Action::Read, &resource, view.now).is_allowed();
         self.decided = Some((likeness, may_read));
         Ok(may_read)
@@ -186,6 +183,46 @@ impl<'a> ListAccess<'a> {
             self.view.note(&head);
         }
         Ok(may_read && head.absence(self.view.now).is_none())
+    }
+
+    /// As [`Resource::privacy`].
+    pub(super) fn privacy(
+        &mut self,
+        key: &Key,
+        head: &Head,
+        tags: &GroupTags,
+    ) -> Result<Option<Privacy>, StoreError> {
+        let tag_of = |group| tags.get(&group).copied();
+        if self.view.metadata.may_have_own(key) {
+            return Ok(self
+                .view
+                .acl_context(key, Some(head.clone()))?
+                .to_read(key)
+                .privacy(tag_of));
+        }
+        self.enter_folder_of(key)?;
+        Ok(self.inheriting(key, head).privacy(tag_of))
+    }
+
+    /// A key of the present folder that has no metadata of its own.
+    fn inheriting<'b>(&'b self, key: &'b Key, head: &Head) -> Resource<'b> {
+        let above = self.inherited.as_ref().and_then(|(_, metadata)| metadata.as_deref());
+        Resource {
+            has_value: true,
+            first_writer: head.owner,
+            above,
+            mode_depth: above.map_or(0, |above| above.mode_depth),
+            ..Resource::unwritten(key)
+        }
+    }
+
+    fn enter_folder_of(&mut self, key: &Key) -> Result<(), StoreError> {
+        let folder = key.lineage().nth(1).unwrap_or_default();
+        if self.folder != folder {
+            self.inherit_from(self.view.metadata.nearest_above(key), key)?;
+            folder.clone_into(&mut self.folder);
+        }
+        Ok(())
     }
 
     /// Reads the metadata that governs the ancestor of `key` with this path, unless the last key had the same.

@@ -3,7 +3,7 @@
 use kvs_core::account::AccountPath;
 use kvs_core::conflict::{self, Conflict};
 use kvs_core::record_kind::RecordKind;
-use kvs_core::{Body, Key, Kind, Prefix, RecordId, Right, UnixMillis, Version, VersionId};
+use kvs_core::{Body, Key, Kind, Prefix, Privacy, RecordId, Right, UnixMillis, Version, VersionId};
 
 use super::{Cursor, KeyFilter, Page, View, decode, live};
 use crate::store::{Column, StoreError, rows};
@@ -86,11 +86,22 @@ impl View<'_> {
                 Ok(self.caller.permits(Right::ReadUsers))
             }
             (None, _) if self.is_withdrawn(&conflict.key, &conflict.lost)? => Ok(false),
+            (None, _) if self.is_closed_copy(&conflict.key)? => Ok(false),
             (None, _) => self.may_read(&conflict.key, Some(&conflict.lost.head())),
             (Some(_), None) => self.may_read_metadata(&conflict.key),
             (Some(_), Some(AccountPath::User(_))) => Ok(self.caller.permits(Right::ReadUsers)),
             (Some(_), Some(_)) => Ok(self.caller.permits(Right::ReadGroups)),
         }
+    }
+
+    /// Whether a key is a private copy that the caller may not read. A loser may be from before it became private.
+    fn is_closed_copy(&self, key: &Key) -> Result<bool, StoreError> {
+        if self.caller.is_unrestricted() {
+            return Ok(false);
+        }
+        let head = self.row(&RecordId::value(key.clone()))?.map(|(_, version)| version.head());
+        let is_private = head.as_ref().and_then(|head| Privacy::of_owner(head.owner?)).is_some();
+        Ok(is_private && !self.may_read(key, head.as_ref())?)
     }
 
     /// The version of this key's value that lost a conflict.

@@ -2,7 +2,8 @@
 
 use kvs_client::{ChangeAction, WithheldKey};
 use kvs_core::access::{Action, Principal, authorize};
-use kvs_core::{GroupId, Key, Right, Scope, ScopeSet, UnixMillis, UserId};
+use kvs_core::account::Rights;
+use kvs_core::{Key, Right, Scope, ScopeSet, UnixMillis};
 use kvs_edge::{is_within, overlap};
 use kvs_runtime::node::Node;
 use kvs_storage::records::AclContext;
@@ -13,8 +14,7 @@ use crate::operations::{Context, Error};
 
 struct Edge {
     name: String,
-    user: UserId,
-    groups: Vec<GroupId>,
+    rights: Rights,
     pulled: Vec<String>,
 }
 
@@ -39,10 +39,11 @@ pub(super) async fn of_deployment(
         let runs: Vec<_> = keys.chunk_by(|(_, one), (_, next)| is_alike(one, next)).collect();
         // An edge may read what it pulls, and its token has no scope that overrides a mode.
         let scopes = &ScopeSet::from_iter([Scope::of(Right::Read)]);
-        let first = |Edge { name, user, groups, pulled }| {
+        let first = |Edge { name, rights, pulled }| {
             let edge = Principal::User {
-                id: user,
-                groups: &groups,
+                id: rights.user,
+                groups: &rights.groups,
+                group_tags: &rights.group_tags,
                 scopes,
                 expires_at: UnixMillis(u64::MAX),
             };
@@ -74,8 +75,7 @@ fn pulling(node: &Node, prefix: &Key) -> Vec<Edge> {
         let pulled = &known.terms.get(&user.id)?.grant.pull;
         pulled.iter().any(|at| overlap(at, prefix.as_str())).then(|| Edge {
             name: user.name.to_string(),
-            user: user.id,
-            groups: directory.groups_of(user.id).map(|group| group.id).collect(),
+            rights: directory.rights_of(user, &[]),
             pulled: pulled.clone(),
         })
     });

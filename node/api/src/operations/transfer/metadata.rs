@@ -14,7 +14,9 @@ use std::sync::Arc;
 use kvs_core::access::{Action, GoverningMetadata, Reason};
 use kvs_core::decide::{Condition, Expiry};
 use kvs_core::fields::{self, Edited, Field};
-use kvs_core::{Body, Command, GroupId, Head, Key, Kind, Meta, RecordId, UserId, Version};
+use kvs_core::{
+    Body, Command, GroupId, Head, Key, Kind, Meta, Mode, Privacy, RecordId, UserId, Version,
+};
 use kvs_storage::records::{AclContext, Page};
 
 use super::{Pass, Transfer, is_at_or_below, renamed};
@@ -127,7 +129,12 @@ impl Transfer<'_> {
         if source.is_none() && value.is_none() {
             return Ok(None);
         }
-        let was = meta_of(source);
+        let mut was = meta_of(source);
+        // The privacy of a copy from another store does not go with its value, so a mode takes its place.
+        let privacy = value.and_then(|value| Privacy::of_owner(value.owner?));
+        if privacy.is_some_and(|privacy| pair.old.to_read(pair.target).is_bound_by(privacy)) {
+            was.limit_mode(Mode::PRIVATE);
+        }
         let is = meta_of(current);
         let place = self.place(pair).await?;
         let is_carried = source.is_some_and(|source| is_at_or_below(&source.key, &self.from));

@@ -113,6 +113,7 @@ fn meta((owner, of, bits): Set) -> Meta {
 fn code(case: &Case, action: Action, key: &Key) -> AccessDecision {
     let (own, parent) = (case.own.map(meta), Key::client("a").unwrap());
     let above = case.above.map(|(set, writer)| GoverningMetadata {
+        mode_depth: 0,
         key: parent,
         meta: meta(set),
         first_writer: writer.map(user),
@@ -130,6 +131,7 @@ fn code(case: &Case, action: Action, key: &Key) -> AccessDecision {
         Some(id) => Principal::User {
             id: user(id),
             groups: &groups,
+            group_tags: &[],
             scopes: &case.scopes,
             expires_at: LATER,
         },

@@ -49,7 +49,12 @@ pub(super) fn any_caller() -> impl Strategy<Value = Caller> {
 
 pub(super) fn caller_with(scopes: Vec<&str>) -> Caller {
     let scopes = scopes.into_iter().map(|scope| scope.parse::<kvs_core::Scope>().unwrap());
-    let rights = Rights { user: user(1), groups: Vec::new(), scopes: scopes.collect() };
+    let rights = Rights {
+        user: user(1),
+        groups: Vec::new(),
+        group_tags: Vec::new(),
+        scopes: scopes.collect(),
+    };
     let reader = AuthenticatedUser::hypothetical("ann".parse().unwrap(), rights, UnixMillis(0));
     let settings = AccessSettings { auth: true, anonymous_read: false, anonymous_write: false };
     Caller::of_user(reader.into(), settings)

@@ -21,6 +21,7 @@ impl Write {
         while let Command::Guarded(_, inner)
         | Command::Return(_, inner)
         | Command::Rollback(_, inner)
+        | Command::OwnedBy(_, inner)
         | Command::WithContext(_, inner)
         | Command::Edit(_, inner) = command
         {
