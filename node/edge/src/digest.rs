@@ -29,7 +29,7 @@ impl ScanLimit {
 /// The values in a range.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fingerprints {
-    /// [`Entry::hash`] by key.
+    /// [`Entry::fingerprint`] by key.
     pub hashes: BTreeMap<String, u64>,
     /// The last key that was read, if a limit ended the scan.
     #[serde(skip_serializing_if = "Option::is_none")]

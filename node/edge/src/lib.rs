@@ -6,7 +6,7 @@
 //! - Changes are hints, and state decides. A change on either side makes the mirror copy what the owner has now.
 //!   Comparisons find what the hints missed, so the hub keeps no data for an edge and never waits for one.
 //!
-//! Reading order: [`invitation`], [`message`], [`digest`], [`receipt`], [`delivery`], [`status`], [`mirror`], [`fleet`].
+//! Reading order: [`invitation`], [`message`], [`digest`], [`readers`], [`receipt`], [`delivery`], [`status`], [`mirror`], [`fleet`].
 
 pub mod delivery;
 pub mod digest;
@@ -14,6 +14,7 @@ pub mod fleet;
 pub mod invitation;
 pub mod message;
 pub mod mirror;
+pub mod readers;
 pub mod receipt;
 pub mod roll_call;
 pub mod status;

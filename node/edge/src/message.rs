@@ -13,9 +13,10 @@ use crate::digest::{Digest, Fingerprints};
 use crate::fleet::Route;
 use crate::invitation::Grant;
 use crate::is_default;
+use crate::readers::Readers;
 use crate::receipt::{Receipt, Ticket};
 use crate::roll_call::Call;
-use crate::status::Event;
+use crate::status::{Direction, Event, MirroredPrefix};
 
 /// The most keys that one request reads or writes.
 pub const MAX_KEYS: usize = 1_000;
@@ -148,6 +149,9 @@ pub struct Report {
     /// Whether the pulled prefixes follow the hub despite the error.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_current: bool,
+    /// Whether the edge lists pulled values that the hub has lost as conflicts.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub has_lost_values: bool,
     /// The seconds for which the hub itself has had [stale](Changes::stale) prefixes.
     #[serde(default, skip_serializing_if = "is_default")]
     pub stale_for: u64,
@@ -195,7 +199,7 @@ pub struct Profile {
 pub struct Assignment {
     /// Changes with the prefixes, the route and the groups of the edge.
     pub stamp: u32,
-    /// Changes with its groups, which hide and reveal keys.
+    /// Changes with its groups, which hide and reveal keys, and with the release of the hub.
     pub visibility: u32,
     pub grant: Grant,
     /// The pushed prefixes in which the hub has keys.
@@ -226,6 +230,9 @@ pub struct Welcome {
     /// The timestamp of the last report that the hub has saved. A hub without it is too old for this edge.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub received: Option<UnixMillis>,
+    /// The same before this report, if that came from the same store.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub previous: Option<UnixMillis>,
     /// Unless it is [`Known`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub assignment: Option<Assignment>,
@@ -267,6 +274,9 @@ pub struct Changes {
     /// Prefixes in which metadata or an owner has changed, which may hide or reveal keys.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub metadata: Vec<String>,
+    /// Changes with the readers of the pulled prefixes themselves, which metadata above them can decide. The wait then ends.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub privacy: u32,
     /// Prefixes that the edge may not follow, each with the reason.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refused: Vec<(String, String)>,
@@ -301,6 +311,9 @@ pub struct Range {
     pub after: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last: Option<String>,
+    /// Tells which store has the originals. Without it, only values are compared, and not their readers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub direction: Option<Direction>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -325,6 +338,15 @@ pub struct Entry {
     /// Whether the hub would hide a value of this key. Without it, a key of which nothing is known may also be purged.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_hidden: bool,
+    /// Whether the version of this pulled key comes from a backup of the hub.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_restored: bool,
+    /// Of an original, those that it passes on. Of a copy, those that it was copied with. `None` if they are not known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub readers: Option<Readers>,
+    /// The name of the group of these readers, for messages.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
 }
 
 /// Everything that is copied of a value.
@@ -385,7 +407,12 @@ impl Changes {
 
 impl Range {
     pub fn whole(prefix: &str) -> Self {
-        Self { prefix: prefix.to_owned(), after: None, last: None }
+        Self { prefix: prefix.to_owned(), after: None, last: None, direction: None }
+    }
+
+    /// A whole prefix, with the readers of its keys.
+    pub fn of(mirrored: &MirroredPrefix) -> Self {
+        Self { direction: Some(mirrored.direction), ..Self::whole(&mirrored.prefix) }
     }
 }
 

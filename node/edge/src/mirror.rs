@@ -7,7 +7,8 @@
 //! 4. It waits for changes at the hub. It writes pulled keys once they are whole (`settle.rs`), and confirms the
 //!    deployments that it then has (`confirm.rs`).
 //!
-//! A new invitation or route starts a new mirror. `prefixes.rs` decides what becomes of the copies in earlier prefixes.
+//! A new invitation or route starts a new mirror. `prefixes.rs` decides what becomes of the copies in earlier prefixes, and
+//! `pulls.rs` of those that the hub has lost.
 //!
 //! It follows both stores for all prefixes, and not only the owner: a push that timed out can still arrive after a later
 //! one, and so can the copy of another node that ran the mirror before.
@@ -23,7 +24,9 @@ mod confirm;
 mod copy;
 mod history;
 mod host;
+mod notice;
 mod prefixes;
+mod pulls;
 mod report;
 mod settle;
 mod stale;
@@ -40,6 +43,7 @@ use self::copy::{Corrections, Unsent};
 use self::history::{History, Moment};
 pub use self::history::{Journal, Journals};
 pub use self::host::{Fault, Host, Incoming, Local, LocalChanges, State};
+pub use self::notice::Notice;
 pub use self::prefixes::FoundCopies;
 use self::report::Reported;
 pub use self::settle::PATIENCE;
@@ -67,6 +71,8 @@ pub struct Mirror<H> {
     /// The uptime at which `hub_cursor` last advanced.
     followed_at: Duration,
     is_hub_cut_off: bool,
+    /// [`Changes::privacy`] of the last answer.
+    privacy_at_hub: Option<u32>,
     /// From [`Changes::stale`], each with the time at which it was last current.
     stale_at_hub: BTreeMap<String, u64>,
     held: Held,
@@ -124,6 +130,7 @@ impl<H: Host> Mirror<H> {
             hub_cursor: None,
             followed_at: Duration::ZERO,
             is_hub_cut_off: false,
+            privacy_at_hub: None,
             stale_at_hub: BTreeMap::new(),
             held: Held::default(),
             stored: Stored::default(),
@@ -160,6 +167,7 @@ impl<H: Host> Mirror<H> {
         }
         if let Some(lost @ Fault::WritesLost) = &fault {
             self.state.status.note(self.host.now(), lost.to_string());
+            self.state.pulls.note_loss();
         }
         if matches!(fault, Some(Fault::OtherStore | Fault::WritesLost)) {
             self.state.note_loss_at_hub();
@@ -172,8 +180,9 @@ impl<H: Host> Mirror<H> {
         }
         self.state.status.error = fault.map(|fault| fault.to_string()).or(self.problem());
         self.state.is_starting = false;
+        let has_notices = self.note_notices();
         // The other nodes of the edge show what is saved.
-        if (self.update_stale(contact) || self.state.status.error != saved)
+        if (self.update_stale(contact) || has_notices || self.state.status.error != saved)
             && let Err(fault) = self.save().await
         {
             self.state.status.error = Some(fault.to_string());
@@ -224,6 +233,7 @@ impl<H: Host> Mirror<H> {
     /// Returns whether there may be more changes already.
     async fn follow_edge(&mut self) -> Result<bool, Fault> {
         let changes = self.host.changes(&self.state, self.local_cursor.as_deref()).await?;
+        self.note_new_modes(&changes.metadata);
         self.copy(&changes.keys, &BTreeMap::new()).await?;
         self.local_cursor = Some(changes.cursor);
         if !changes.more && self.is_pushing_all() {
@@ -300,7 +310,8 @@ impl<H: Host> Mirror<H> {
             lacks_awaited,
             entries,
             echoes,
-            metadata,
+            mut metadata,
+            privacy,
             refused,
             settlement,
             announcement,
@@ -319,11 +330,11 @@ impl<H: Host> Mirror<H> {
                 self.suspend(at, reason);
             }
         }
-        for prefix in metadata {
-            if let Some(at) = self.followed(&prefix) {
-                self.phases[at].note_new_modes(&mut self.host);
-            }
+        if self.privacy_at_hub.replace(privacy).is_some_and(|last| last != privacy) {
+            let pulled = self.state.status.in_direction(Direction::Pull);
+            metadata.extend(pulled.map(|at| at.prefix.clone()));
         }
+        self.note_new_modes(&metadata);
         let is_whole = self.settle(entries, settlement).await?;
         if let Some(announcement) = announcement.filter(|_| is_whole) {
             self.note_stored(announcement);
@@ -340,6 +351,14 @@ impl<H: Host> Mirror<H> {
             }
         }
         Ok(())
+    }
+
+    fn note_new_modes(&mut self, prefixes: &[String]) {
+        for prefix in prefixes {
+            if let Some(at) = self.followed(prefix) {
+                self.phases[at].note_new_modes(&mut self.host);
+            }
+        }
     }
 
     async fn retry_refused(&mut self) -> Result<(), Fault> {

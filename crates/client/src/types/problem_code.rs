@@ -95,6 +95,7 @@ codes! {
 
     RemoteFault = "remote-fault", Warning, Nothing;
     EdgesSilent = "edges-silent", Note, Nothing;
+    EdgesKeepLostValues = "edges-keep-lost-values", Note, Nothing;
 
     QuotaNearlyReached = "quota-nearly-reached", Warning, Nothing;
     ShareUsedUp = "share-used-up", Warning, Nothing;

@@ -57,7 +57,7 @@ impl Buffer {
                 && last.is_none_or(|last| !precedes(last, &entry.key))
         };
         for entry in self.entries().filter(is_inside) {
-            match entry.hash() {
+            match entry.fingerprint() {
                 Some(hash) => stored.hashes.insert(entry.key.clone(), hash),
                 None => stored.hashes.remove(&entry.key),
             };

@@ -154,7 +154,7 @@ impl<H: Host> Mirror<H> {
         if !is_paused || mirrored.direction == Direction::Push || self.host.has_room() {
             return false;
         }
-        let (mut range, mut lacks_values) = (Range::whole(&mirrored.prefix), false);
+        let (mut range, mut lacks_values) = (Range::of(mirrored), false);
         // The comparison itself reports a fault.
         while let Ok(Page { keys, has_deletes: false, last }) =
             self.find_differences(range.clone()).await
@@ -173,10 +173,8 @@ impl<H: Host> Mirror<H> {
         let mut has_compared = false;
         for at in 0..self.phases.len() {
             let Progress::Comparing { after, .. } = &self.phases[at].progress else { continue };
-            let range = Range {
-                after: after.clone(),
-                ..Range::whole(&self.state.status.prefixes[at].prefix)
-            };
+            let range =
+                Range { after: after.clone(), ..Range::of(&self.state.status.prefixes[at]) };
             let compared = self.compare(at, range).await;
             self.confine(at, compared)?;
             has_compared = true;
@@ -208,6 +206,7 @@ impl<H: Host> Mirror<H> {
         let phase = &mut self.phases[at];
         (phase.progress, phase.next.delay) = (Progress::Compared, Duration::ZERO);
         let prefix = self.state.status.prefixes[at].prefix.clone();
+        self.state.note_pulled(&prefix);
         // A key that waits may be missing, or still be a copy.
         let is_complete = !self.deferred_keys().any(|key| is_within(key, &prefix));
         let mirrored = &mut self.state.status.prefixes[at];

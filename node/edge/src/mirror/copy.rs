@@ -118,7 +118,12 @@ impl<H: Host> Mirror<H> {
             History::confirm_forks(&mut self.state, &now);
             for (local, hub) in doubtful.drain(..entries.len()).zip(entries) {
                 if local.entry.content == hub.content {
-                    settled.push(hub.key);
+                    if local.entry.changes_readers_of(&hub) {
+                        self.host.note_new_readers(&local.entry);
+                        pushed.push(local);
+                    } else {
+                        settled.push(hub.key);
+                    }
                     continue;
                 }
                 let facts = self.history.case(&self.state, &now, at, &local).facts(&hub);

@@ -1,5 +1,6 @@
 //! What the mirror needs from the node that runs it.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use kvs_types::{NodeId, Timestamp, UnixMillis, VersionId};
@@ -8,7 +9,9 @@ use thiserror::Error;
 
 use super::assignment::Grants;
 use super::history::{Journal, Journals, Pushes, Takeover};
+use super::notice::Notice;
 use super::prefixes::FormerPrefix;
+use super::pulls::Pulls;
 use crate::digest::Fingerprints;
 use crate::message::{Contact, Entry, Profile, Range, Report, Request, Response};
 use crate::receipt::Run;
@@ -66,11 +69,18 @@ pub trait Host {
     /// The first of these keys, as many as fit into one request, and at least one.
     async fn read(&mut self, keys: &[String]) -> Result<Vec<Local>, Fault>;
 
-    /// Saves the state with the session and this node's journal, and then writes the copies that differ.
+    /// Saves the state with the session and this node's journal, and then writes the copies that differ. What a pulled
+    /// entry replaces is listed as a conflict if [`State::may_give_up_for`] says so.
     async fn write(&mut self, state: &State, copies: Vec<Incoming>) -> Result<(), Fault>;
 
     /// Saves the state and writes the pulled entries that differ, all in one commit or not at all.
     async fn write_atomic(&mut self, state: &State, pulled: Vec<Entry>) -> Result<(), Fault>;
+
+    /// Notes that a pushed key is about to get other readers at the hub.
+    fn note_new_readers(&mut self, pushed: &Entry);
+
+    /// What the copies since the last call have caused, and what the clients need now.
+    fn take_notices(&mut self) -> BTreeSet<Notice>;
 
     /// Whether the disk has room for new values now.
     fn has_room(&self) -> bool {
@@ -96,6 +106,9 @@ pub trait Host {
 
     /// Why the edge does not use the route that the hub has assigned.
     fn route_problem(&self) -> Option<String>;
+
+    /// A problem of the edge's own clients. It is an error at the hub, where somebody is watching, but none of the mirror.
+    fn client_problem(&self) -> Option<String>;
 }
 
 /// What the nodes of an edge share about their mirror. It has no cursors: a mirror that starts compares, which costs
@@ -118,6 +131,8 @@ pub struct State {
     pub(super) grants: Grants,
     #[serde(default)]
     pub(super) pushes: Pushes,
+    #[serde(default)]
+    pub(super) pulls: Pulls,
     #[serde(default)]
     pub(super) takeover: Takeover,
     /// Pushed prefixes that wider ones have replaced, each with the time since which its deletes are pushed.
@@ -205,6 +220,8 @@ pub enum Fault {
 #[derive(Clone, Debug, Default)]
 pub struct LocalChanges {
     pub keys: Vec<String>,
+    /// The pushed prefixes in which the readers of keys may have changed.
+    pub metadata: Vec<String>,
     pub cursor: String,
     pub more: bool,
     /// The latest timestamp on this node before the changes were read.

@@ -53,7 +53,8 @@ impl Reported {
 
 impl<H: Host> Mirror<H> {
     pub(super) async fn report_if_due(&mut self) -> Result<(), Fault> {
-        let (error, uptime) = (self.problem(), self.host.uptime());
+        let (own_error, uptime) = (self.problem(), self.host.uptime());
+        let error = own_error.clone().or_else(|| self.host.client_problem());
         // Without an obstacle, the edge is current in a moment, which is not worth two reports.
         let unverified = if self.obstacle().is_some() { self.unverified() } else { Vec::new() };
         let profile = Profile { unverified, ..self.profile() };
@@ -65,7 +66,8 @@ impl<H: Host> Mirror<H> {
         let report = Report {
             contact: self.state.contact,
             events: self.state.status.events.clone(),
-            is_current: error.is_some() && self.is_current(),
+            is_current: error.is_some() && (own_error.is_none() || self.is_current()),
+            has_lost_values: self.state.has_lost_values(self.host.now()),
             stale_for: self.seconds_stale_at_hub(),
             error,
             known: Some(Known(self.state.grants.stamp, stamp(&profile), self.state.pushes.receipt)),
@@ -83,7 +85,7 @@ impl<H: Host> Mirror<H> {
         self.learn_from(&hub, received).await?;
         let (now, status) = (self.host.now(), &mut self.state.status);
         status.last_contact = Some(now.0);
-        status.error.clone_from(&report.error);
+        status.error = own_error;
         let is_first = self.reported.is_none();
         // Only after the first, since a hub that cannot save reports would repeat its news without end.
         let has_news = is_first && status.events != report.events;
@@ -121,10 +123,16 @@ impl<H: Host> Mirror<H> {
         if hub.is_restored || hub.is_replaced {
             self.state.note_loss_at_hub();
         }
-        let (now, status) = (self.host.now(), &mut self.state.status);
-        if hub.is_restored {
-            status.note(now, "the hub was restored from a backup: pulled prefixes follow it, and pushed ones are sent again");
+        let has_lost_writes = hub.is_restored || self.state.has_hub_gone_back(hub);
+        if has_lost_writes {
+            self.state.pulls.note_loss();
             self.hub_cursor = None;
+        }
+        self.state.pulls.note_report(received);
+        let (now, status) = (self.host.now(), &mut self.state.status);
+        if has_lost_writes {
+            let source = if hub.is_restored { "backup" } else { "snapshot" };
+            status.note(now, format!("the hub was restored from a {source}: pulled prefixes follow it, and pushed ones are sent again"));
         }
         if let Some(machine) = &hub.replaces {
             status.note(now, format!("this store took the place of another one, on {machine}: pushed keys that it lacks return from the hub"));

@@ -60,6 +60,7 @@ impl<H: Host> Mirror<H> {
     pub(super) async fn hold(&mut self, entries: Vec<Entry>) -> Result<(), Fault> {
         let mut unheld = Vec::new();
         for entry in entries {
+            self.state.pulls.note_seen(&entry);
             if self.must_wait(&entry.key) && !self.state.is_partial {
                 self.held.buffer.insert(entry);
             } else {

@@ -1,6 +1,7 @@
 //! What a mirror sees of the simulated world. Each request goes to any node of the hub.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::Poll;
@@ -10,7 +11,9 @@ use kvs_edge::digest::Fingerprints;
 use kvs_edge::invitation::Invitation;
 use kvs_edge::is_within;
 use kvs_edge::message::{Entry, Follow, Profile, Range, Report, Request, Response, WAIT_SECONDS};
-use kvs_edge::mirror::{Fault, Host, Incoming, Journals, Local, LocalChanges, Mirror, State};
+use kvs_edge::mirror::{
+    Fault, Host, Incoming, Journals, Local, LocalChanges, Mirror, Notice, State,
+};
 use kvs_edge::receipt::Run;
 use kvs_edge::status::Direction;
 use kvs_types::{NodeId, Timestamp, UnixMillis};
@@ -131,7 +134,7 @@ impl SimulatedHost {
         }
     }
 
-    fn apply(&self, copy: Incoming) {
+    fn apply(&self, state: &State, copy: Incoming) {
         let world = &mut *self.world.borrow_mut();
         let is_returned = matches!(copy, Incoming::Returned(..) | Incoming::Winning(..));
         let entry = match copy {
@@ -154,6 +157,13 @@ impl SimulatedHost {
             Incoming::Evicted(key, _) => Entry { key, ..Entry::default() },
             Incoming::Pulled(entry) => {
                 let edge = &mut world.edges[self.edge];
+                let old = edge.store.nodes[self.node].entry(&entry.key);
+                if state.may_give_up_for(&entry)
+                    && old.written.is_some()
+                    && old.content != entry.content
+                {
+                    edge.given_up.insert(old.key, old.content);
+                }
                 if let Some(time) = entry
                     .written
                     .filter(|_| edge.store.nodes.len() == 1 && world.hub.restored_at == 0)
@@ -289,7 +299,7 @@ impl Host for SimulatedHost {
         } else {
             Timestamp::at(UnixMillis(node.complete_up_to))
         };
-        Ok(LocalChanges { keys, cursor, more: false, latest, complete_up_to })
+        Ok(LocalChanges { keys, metadata: Vec::new(), cursor, more: false, latest, complete_up_to })
     }
 
     async fn has_changed(&mut self, prefix: &str, after: Timestamp) -> Result<bool, Fault> {
@@ -318,7 +328,7 @@ impl Host for SimulatedHost {
                 result = refusal;
                 continue;
             }
-            self.apply(copy);
+            self.apply(state, copy);
             self.world.borrow_mut().inspect(self.edge);
         }
         pass().await;
@@ -329,11 +339,19 @@ impl Host for SimulatedHost {
         pulled.iter().try_for_each(|entry| self.check_writable(entry))?;
         self.save(state);
         for entry in pulled {
-            self.apply(Incoming::Pulled(entry));
+            self.apply(state, Incoming::Pulled(entry));
         }
         self.world.borrow_mut().inspect(self.edge);
         pass().await;
         Ok(())
+    }
+
+    fn note_new_readers(&mut self, pushed: &Entry) {
+        panic!("{pushed:?} has no mode");
+    }
+
+    fn take_notices(&mut self) -> BTreeSet<Notice> {
+        BTreeSet::new()
     }
 
     fn has_room(&self) -> bool {
@@ -365,6 +383,10 @@ impl Host for SimulatedHost {
     }
 
     fn route_problem(&self) -> Option<String> {
+        None
+    }
+
+    fn client_problem(&self) -> Option<String> {
         None
     }
 }

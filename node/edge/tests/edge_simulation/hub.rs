@@ -2,7 +2,7 @@
 
 use kvs_edge::delivery::Announcement;
 use kvs_edge::message::{
-    Assignment, Changes, Contact, Follow, Known, Outcome, Push, Report, Request, Response,
+    Assignment, Changes, Contact, Entry, Follow, Known, Outcome, Push, Report, Request, Response,
     Settlement, Welcome,
 };
 use kvs_edge::mirror::Fault;
@@ -38,7 +38,12 @@ impl World {
             Request::Read(keys) => {
                 self.check(&keys[0])?;
                 self.reads += 1;
-                Response::Read(keys.iter().take(self.page).map(|key| node.entry(key)).collect())
+                let restored_at = self.hub.restored_at;
+                let entry = |key: &String| Entry {
+                    is_restored: node.versions.get(key).is_some_and(|it| it.time < restored_at),
+                    ..node.entry(key)
+                };
+                Response::Read(keys.iter().take(self.page).map(entry).collect())
             }
             Request::Write(push) => self.write(at, edge, push)?,
         })
@@ -65,6 +70,7 @@ impl World {
             replaces: None,
             token: None,
             received: None,
+            previous: None,
             assignment: None,
             receipt: None,
             lacks_profile: false,

@@ -7,6 +7,7 @@ mod host;
 mod hub;
 mod ledger;
 mod prefixes;
+mod restores;
 mod seeds;
 mod store;
 mod timelines;

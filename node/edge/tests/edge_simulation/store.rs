@@ -206,8 +206,7 @@ impl Node {
             key: key.to_owned(),
             content,
             written: version.map(|version| UnixMillis(version.stamp)),
-            is_foreign: false,
-            is_hidden: false,
+            ..Entry::default()
         }
     }
 

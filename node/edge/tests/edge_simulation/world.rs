@@ -89,6 +89,8 @@ pub(crate) struct Edge {
     pub(crate) saved: (State, Seen),
     /// The time of the hub's version in the last copy of each key.
     pub(crate) copied: BTreeMap<String, UnixMillis>,
+    /// The last version of each pulled key that it has listed as a conflict, which may be a delete.
+    pub(crate) given_up: BTreeMap<String, Option<Content>>,
 }
 
 impl Edge {
@@ -108,6 +110,7 @@ impl Edge {
             joined: 0,
             saved: Default::default(),
             copied: BTreeMap::new(),
+            given_up: BTreeMap::new(),
         }
     }
 

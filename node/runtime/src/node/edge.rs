@@ -1,5 +1,6 @@
 //! The node as a part of an edge or of a hub. `kvs-edge` has the mirror's decisions, and `operations/hub.rs` the hub's side.
 
+pub(super) mod clients;
 mod conflicts;
 mod connection;
 mod departure;
@@ -9,6 +10,7 @@ mod host;
 mod hub_check;
 mod invitation;
 pub(super) mod members;
+mod readers;
 mod recovery;
 mod roll_call;
 mod route;

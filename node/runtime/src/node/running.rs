@@ -168,6 +168,7 @@ impl Running {
         database.lifecycle().spawn_until_stop(super::roll_calls::maintain(node.clone()));
         database.lifecycle().spawn_until_stop(misdated::share(node.clone()));
         edge::runner::start(&node);
+        edge::clients::start(&node);
         database.lifecycle().spawn_until_stop(edge::members::announce(node.clone()));
         database.lifecycle().spawn_until_stop(problems::log_changes(node.clone()));
         Ok(Self { node, writer: thread, _lock: lock })

@@ -3,6 +3,7 @@
 //! An expired value is copied as a delete. So that a clock that is ahead deletes nothing at the other store, each function
 //! takes a time that has certainly passed. Values that expire after it cross with their expiry.
 
+use kvs_core::access::GroupTags;
 use kvs_core::flags::{flags, has_double_slash, with_double_slash, with_flags};
 use kvs_core::{
     Body, Command, Condition, Expiry, Head, Key, Kind, Prefix, RecordId, Timestamp, UnixMillis,
@@ -10,6 +11,7 @@ use kvs_core::{
 };
 use kvs_edge::digest::{Fingerprints, ScanLimit};
 use kvs_edge::message::{Content, Entry, Range};
+use kvs_edge::readers::Readers;
 use uuid::Uuid;
 
 use super::acl::ListAccess;
@@ -18,6 +20,17 @@ use crate::store::{Column, StoreError, rows};
 
 /// A change of owner is reported with at most so many writes of its key, however long the history is.
 const CHECKED_REVISIONS: usize = 3;
+
+/// What the keys of a scan are, which decides the [`Readers`] in their fingerprints.
+#[derive(Debug)]
+pub enum Role {
+    /// Only their values count.
+    Values,
+    /// They have the readers that they were copied with.
+    Copies,
+    /// They have the readers that they pass on.
+    Originals(GroupTags),
+}
 
 /// A [`Range`] of valid keys, as rows.
 #[derive(Debug)]
@@ -43,6 +56,7 @@ impl View<'_> {
     pub fn fingerprints(
         &self,
         range: &RowRange,
+        role: &Role,
         limit: ScanLimit,
         now: UnixMillis,
     ) -> Result<Fingerprints, StoreError> {
@@ -58,9 +72,16 @@ impl View<'_> {
                 continue;
             }
             self.note(&head);
-            let entry = entry(&key, Some(&version), now)?;
+            let mut entry = entry(&key, Some(&version), now)?;
+            match role {
+                Role::Values => entry.readers = None,
+                Role::Copies => {}
+                Role::Originals(tags) => {
+                    entry.readers = Some(access.privacy(&key, &head, tags)?.into());
+                }
+            }
             bytes += entry.size();
-            found.hashes.extend(entry.hash().map(|hash| (entry.key, hash)));
+            found.hashes.extend(entry.fingerprint().map(|hash| (entry.key, hash)));
             if records >= limit.records || bytes >= limit.bytes {
                 found.cut_at = rows.next()?.map(|_| key.to_string());
                 break;
@@ -123,7 +144,7 @@ impl View<'_> {
     }
 }
 
-/// A key with its newest version.
+/// A key with its newest version, and with the readers that it has as a copy.
 pub fn entry(key: &Key, newest: Option<&Version>, now: UnixMillis) -> Result<Entry, StoreError> {
     let content = match newest.filter(|version| version.absence(now).is_none()) {
         Some(Version { body: Body::Value(value), uuid, expires_at, .. }) => Some(Content {
@@ -139,25 +160,33 @@ pub fn entry(key: &Key, newest: Option<&Version>, now: UnixMillis) -> Result<Ent
         key: key.to_string(),
         content,
         written: newest.map(|version| version.timestamp.millis()),
-        is_foreign: false,
-        is_hidden: false,
+        readers: Some(Readers::of_copy(newest.and_then(|version| version.owner))),
+        ..Entry::default()
     })
 }
 
-/// The command that turns `current` into `wanted`. There is none if they are equal, so an echo ends after one step.
+/// The command that turns `current` into `wanted`. There is none if they are equal, so an echo ends after one step. The
+/// caller gives it the owner for [`Entry::readers_to_set`].
 pub fn command<E>(
     current: &Entry,
-    wanted: Option<Content>,
+    wanted: &Entry,
     now: UnixMillis,
     build: impl FnOnce(&str, bytes::Bytes) -> Result<Value, E>,
 ) -> Result<Option<Command>, E> {
-    let wanted = wanted.filter(|content| content.expires.is_none_or(|expires| now < expires));
-    if wanted == current.content {
+    let is_live = |content: &&Content| content.expires.is_none_or(|expires| now < expires);
+    let content = wanted.content.as_ref().filter(is_live);
+    if content == current.content.as_ref() && !wanted.changes_readers_of(current) {
         return Ok(None);
     }
     let uuid = VersionId::new(Uuid::new_v4());
-    let Some(Content { data, content_type, expires, consul }) = wanted else {
-        return Ok(Some(Command::delete(uuid)));
+    let Some(Content { data, content_type, expires, consul }) = content.cloned() else {
+        // A key that is absent already gets a new tombstone, whose readers are those of its history.
+        let is_absent = current.content.is_none();
+        return Ok(Some(if is_absent {
+            Command::put(Body::Tombstone, uuid)
+        } else {
+            Command::delete(uuid)
+        }));
     };
     let (flags, has_double_slash) = consul.unwrap_or_default();
     let uuid = with_flags(uuid, flags);

@@ -91,4 +91,12 @@ async fn an_edge_names_its_application_with_an_expired_token() {
     let found = problems.iter().find(|one| one.code == "credential-expired");
     assert!(found.is_some_and(|one| one.cause.contains("\"till\"")), "{problems:?}");
     assert!(found.is_some_and(|one| one.next_step.contains("create --user till ")), "{problems:?}");
+    hub.until_listed(|edge| {
+        let error = edge.error.as_deref().unwrap_or_default();
+        edge.state == "failing" && error.starts_with("credential-expired") && error.contains("till")
+    })
+    .await;
+    super::until_mirrored(&administrator(&clock.home)).await;
+    clock.home.run("user disable till".split(' '));
+    hub.until_listed(|edge| edge.state == "ok").await;
 }

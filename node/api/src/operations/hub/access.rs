@@ -52,6 +52,10 @@ impl<'a> InvitedCaller<'a> {
         self.terms.owned().any(|prefix| is_within(key, prefix))
     }
 
+    pub(super) fn pulls(&self, key: &str) -> bool {
+        self.terms.grant.pull.iter().any(|prefix| is_within(key, prefix))
+    }
+
     /// [`kvs_edge::message::Assignment::stamp`].
     pub(crate) fn stamp(&self) -> u32 {
         let Terms { grant, route, revision, .. } = &*self.terms;
@@ -85,12 +89,12 @@ impl<'a> InvitedCaller<'a> {
         })
     }
 
-    /// Changes with all of the caller that modes depend on.
+    /// Changes with all of the caller that modes depend on, and with the release, which decides what copies keep of modes.
     pub(crate) fn visibility(&self) -> u32 {
         let caller = self.context.caller.authenticated();
         let mut groups = caller.map_or_default(|user| user.rights.groups.clone());
         groups.sort_unstable();
-        stamp(&(self.user, groups, caller.map(|user| user.administers)))
+        stamp(&(self.user, groups, caller.map(|user| user.administers), env!("CARGO_PKG_VERSION")))
     }
 
     /// Hold it from reading the last report or receipt until the next one is saved. Shared edges push nothing.
@@ -105,12 +109,10 @@ impl<'a> InvitedCaller<'a> {
 
     /// Makes a request for changes a part of roll calls.
     pub(crate) fn listen(&self, followed: &[String], heard: Vec<Call>) -> Listener {
-        let is_pulled =
-            |prefix: &&String| self.terms.grant.pull.iter().any(|at| is_within(prefix, at));
         self.context.database().roll_calls().listen(Client {
             user: ANY_EDGE.to_owned(),
             name: self.name().to_owned(),
-            prefixes: followed.iter().filter(is_pulled).cloned().collect(),
+            prefixes: followed.iter().filter(|prefix| self.pulls(prefix)).cloned().collect(),
             answers: true,
             heard: heard.into_iter().map(|call| call.id).collect(),
         })
@@ -192,7 +194,11 @@ impl<'a> InvitedCaller<'a> {
         };
         let version = version.or(expired.as_ref().filter(|newest| newest.uuid == head.uuid));
         let entry = mirrored::entry(key, version, database.safe_time())?;
-        Ok(Some(Entry { written: Some(head.timestamp.millis()), ..entry }))
+        let entry = Entry { written: Some(head.timestamp.millis()), ..entry };
+        if self.pushes(key.as_str()) {
+            return Ok(Some(entry));
+        }
+        Ok(Some(self.context.node.with_readers(entry, key, Some(head.clone())).await?))
     }
 
     /// Whether a hidden key may have become so by a change of its owner, of which the edge had not heard at `since`.
@@ -218,16 +224,18 @@ impl<'a> InvitedCaller<'a> {
         if let Some(version) = &newest {
             self.context.session.show(version);
         }
-        let lineage = newest.as_ref().and_then(|version| version.lineage);
-        let is_foreign =
-            lineage.is_some_and(|it| it.author != Some(self.user)) && self.pushes(key.as_str());
-        let is_hidden = newest.is_none()
-            && !self.pushes(key.as_str())
-            && !database.may_read(&self.reader(key), key, None).await?;
-        Ok(Entry {
-            is_foreign,
-            is_hidden,
-            ..mirrored::entry(key, newest.as_ref(), database.safe_time())?
-        })
+        let (node, head) = (&self.context.node, newest.as_ref().map(Version::head));
+        let entry = mirrored::entry(key, newest.as_ref(), database.safe_time())?;
+        if self.pushes(key.as_str()) {
+            let lineage = head.and_then(|head| head.lineage);
+            let is_foreign = lineage.is_some_and(|it| it.author != Some(self.user));
+            let group = entry.privacy().and_then(|privacy| node.group_name(privacy.group));
+            return Ok(Entry { is_foreign, group, ..entry });
+        }
+        if head.is_none() && !database.may_read(&self.reader(key), key, None).await? {
+            return Ok(Entry { is_hidden: true, ..entry });
+        }
+        let is_restored = head.as_ref().is_some_and(|head| !node.knows_member(head.origin.node));
+        Ok(node.with_readers(Entry { is_restored, ..entry }, key, head).await?)
     }
 }

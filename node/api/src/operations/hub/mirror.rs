@@ -7,6 +7,7 @@ use kvs_core::{Command, Condition, ContentType, Key, Timestamp, Version};
 use kvs_edge::digest::{Digest, ScanLimit};
 use kvs_edge::is_within;
 use kvs_edge::message::{Changes, Differences, Entry, MAX_KEYS, Outcome, Push, Range, Response};
+use kvs_edge::status::Direction;
 use kvs_runtime::database::edges::EdgeRecord;
 use kvs_storage::records::Operation;
 use kvs_storage::records::mirrored::{self, RowRange};
@@ -36,8 +37,9 @@ pub(crate) async fn compare(
         .await
         .ok_or(Error::HubBusy)?;
     let now = edge.context.database().safe_time();
+    let role = edge.context.node.role_in(range, Direction::Pull);
     let comparing = edge.context.database().view_and_note(&reader, move |view| {
-        Ok(view.fingerprints(&rows, ScanLimit::HUB, now)?.differences(&digest))
+        Ok(view.fingerprints(&rows, &role, ScanLimit::HUB, now)?.differences(&digest))
     });
     let (differences, shown) = comparing.await?;
     edge.check(&range.prefix).await?;
@@ -122,14 +124,19 @@ async fn prepare(
     let build =
         |kind: &str, bytes| values::build(database.settings(), ContentType::parse(kind)?, bytes);
     let intent = |change| Intent::new(key.clone(), change, Condition::Always);
-    let intent = match mirrored::command(&current, wanted.content, database.safe_time(), build)? {
+    let intent = match mirrored::command(&current, &wanted, database.safe_time(), build)? {
         None => return Ok(None),
         Some(Command::Put { body, expiry, uuid, .. }) => {
             Intent { id: uuid, ..intent(Change::Put(body, Some(expiry))) }
         }
         Some(_delete) => intent(Change::Delete),
     };
-    write::prepare(edge.context, &intent.with_purpose(Purpose::Push(edge.user))).await.map(Some)
+    let write =
+        write::prepare(edge.context, &intent.with_purpose(Purpose::Push(edge.user))).await?;
+    Ok(Some(match wanted.readers_to_set(&current) {
+        Some(readers) => write.owned_by(readers.owner().unwrap_or(edge.user)),
+        None => write,
+    }))
 }
 
 /// What the edge may know of the `logged` changes, each with its value at the time of the read. The read before was at
@@ -171,6 +178,9 @@ pub(crate) async fn changes(
             }
         }
     }
+    let pulled = prefixes.iter().filter(|prefix| edge.pulls(prefix));
+    let pulled: Vec<Key> = pulled.filter_map(|prefix| Key::client(prefix).ok()).collect();
+    changes.privacy = edge.context.node.privacy_stamp(&pulled).await?;
     changes.entries.reverse();
     changes.metadata.dedup();
     Ok(changes)

@@ -135,6 +135,7 @@ fn greet(
         is_replaced,
         token: None,
         received: None,
+        previous: last.filter(|last| last.report.store == report.store).map(|last| last.at),
         assignment: None,
         receipt: None,
         lacks_profile: false,

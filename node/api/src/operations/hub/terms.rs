@@ -10,7 +10,7 @@ use kvs_edge::overlap;
 use kvs_runtime::database::edges::terms::Terms;
 use kvs_runtime::database::edges::{EdgeRecord, KnownEdges};
 use kvs_storage::caller::Caller;
-use kvs_storage::records::mirrored::RowRange;
+use kvs_storage::records::mirrored::{Role, RowRange};
 
 use crate::operations::{Context, Error};
 
@@ -101,7 +101,9 @@ pub(super) async fn filled(context: &Context, grant: &Grant) -> Result<Vec<Strin
     let (mut filled, limit) = (Vec::new(), ScanLimit { bytes: 1, ..ScanLimit::HUB });
     for prefix in &grant.push {
         let (rows, now) = (RowRange::try_from(&Range::whole(prefix))?, database.safe_time());
-        let found = database.view(&caller, move |view| view.fingerprints(&rows, limit, now)).await;
+        let found = database
+            .view(&caller, move |view| view.fingerprints(&rows, &Role::Values, limit, now))
+            .await;
         // A damaged block must not keep an edge from reporting.
         if !found.is_ok_and(|found| found.hashes.is_empty() && found.cut_at.is_none()) {
             filled.push(prefix.clone());

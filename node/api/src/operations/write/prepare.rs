@@ -1,7 +1,9 @@
 //! Turns what a caller wants into a write that is allowed.
 
 use kvs_core::access::Action;
-use kvs_core::{Body, Command, Condition, Expiry, Key, Kind, PermissionGuard, RecordId, Right};
+use kvs_core::{
+    Body, Command, Condition, Expiry, Key, Kind, PermissionGuard, RecordId, Right, UserId,
+};
 use kvs_storage::quotas::Reservation;
 use kvs_storage::writer::Write;
 
@@ -45,6 +47,12 @@ impl Checked {
             write: Write { record, command },
             pending: Pending { is_condition_derived: true, _reservations: Vec::new() },
         }
+    }
+
+    /// Gives the copy that an edge pushes another owner, which decides whether it is private.
+    pub(in crate::operations) fn owned_by(mut self, owner: UserId) -> Self {
+        self.write.command = Command::OwnedBy(Some(owner), Box::new(self.write.command));
+        self
     }
 
     pub(super) fn into_parts(self) -> (Write, Pending) {

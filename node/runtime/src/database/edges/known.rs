@@ -29,6 +29,8 @@ pub struct KnownEdges {
     /// This node's last valid invitation, which `own` may not have yet.
     pub invitation: Option<Invitation>,
     pub journals: Journals,
+    /// [`EdgeRecord::Clients`].
+    pub clients: BTreeMap<kvs_core::NodeId, std::collections::BTreeSet<(String, bool)>>,
     pub(super) routes: Arc<Routes>,
     /// On the node that runs the mirror, a later state than the saved one.
     pub running: Option<State>,
@@ -163,6 +165,7 @@ impl KnownEdges {
             }
             EdgeRecord::Journal(node, journal) => drop(self.journals.insert(node, journal)),
             EdgeRecord::Routes(routes) => self.routes = routes.into(),
+            EdgeRecord::Clients(node, users) => drop(self.clients.insert(node, users)),
             EdgeRecord::Grant(user, terms) => {
                 self.set_terms(user, terms);
             }

@@ -1,5 +1,6 @@
 //! The system records of edges and hubs.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use kvs_core::{
@@ -30,6 +31,8 @@ pub enum EdgeRecord {
     Journal(NodeId, Journal),
     /// At an edge.
     Routes(Routes),
+    /// At an edge: the users of a node who need a new credential, each with whether the old one has expired.
+    Clients(NodeId, BTreeSet<(String, bool)>),
     /// At a hub, as all that follow. It counts for as long as the user exists. After that, it still shows that an edge was of this store.
     Grant(UserId, Terms),
     Enrolment(UserId, EnrolmentTerms),
@@ -80,6 +83,7 @@ impl EdgeRecord {
             Self::Own(_) => "own".to_owned(),
             Self::Journal(node, _) => format!("own/{node}"),
             Self::Routes(_) => "own/routes".to_owned(),
+            Self::Clients(node, _) => format!("own/{node}/clients"),
             Self::Grant(user, _) => user.to_string(),
             Self::Enrolment(user, _) => format!("{user}/enrolment"),
             Self::Authority(pem) => format!("authorities/{}", authority_id(pem)),

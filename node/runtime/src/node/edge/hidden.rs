@@ -22,6 +22,10 @@ pub(super) struct Recheck {
     unobserved: BTreeSet<String>,
     /// The keys that are read for that reason alone. A hub that has purged them must not cost their history at each start.
     unsuspected: BTreeSet<String>,
+    /// [`Changes::privacy`](kvs_edge::message::Changes::privacy) of the last answer.
+    privacy: Option<u32>,
+    /// Whether that has changed since the last check, which concerns all prefixes.
+    has_new_privacy: bool,
     /// The earliest uptime of the next check.
     due: Duration,
 }
@@ -41,7 +45,11 @@ impl Recheck {
 
     pub(super) fn note(&mut self, response: &Response) {
         match response {
-            Response::Changes(changes) => self.prefixes.extend(changes.metadata.iter().cloned()),
+            Response::Changes(changes) => {
+                self.prefixes.extend(changes.metadata.iter().cloned());
+                let last = self.privacy.replace(changes.privacy);
+                self.has_new_privacy |= last.is_some_and(|last| last != changes.privacy);
+            }
             Response::Report(welcome) => {
                 self.prefixes
                     .extend(welcome.assignment.iter().flat_map(|new| new.grant.pull.clone()));
@@ -63,6 +71,9 @@ impl Recheck {
     ) -> Result<Vec<String>, ReadError> {
         let (mut keys, caller, uptime) =
             (Vec::new(), Caller::local_admin(), node.database.uptime());
+        if std::mem::take(&mut self.has_new_privacy) {
+            self.prefixes.extend(pulled.iter().map(|prefix| prefix.as_str().to_owned()));
+        }
         let changed =
             if self.due <= uptime { std::mem::take(&mut self.prefixes) } else { BTreeSet::new() };
         let unobserved = std::mem::take(&mut self.unobserved);

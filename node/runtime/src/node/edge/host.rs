@@ -1,5 +1,9 @@
 //! Connects the mirror to this node's store, its clocks and the hub.
 
+mod copies;
+mod modes;
+
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,29 +11,25 @@ use std::time::Duration;
 use kvs_client::Client;
 use kvs_core::audit::Subject;
 use kvs_core::engine::DiskFault;
-use kvs_core::{
-    Command, ContentType, Key, NodeId, Prefix, RecordId, Timestamp, UnixMillis, Value, Version,
-    VersionId,
-};
+use kvs_core::{Key, NodeId, Prefix, RecordId, Timestamp, UnixMillis, Version};
 use kvs_edge::digest::{Fingerprints, ScanLimit};
 use kvs_edge::invitation::{Invitation, hash_secret};
 use kvs_edge::message::{Entry, MAX_KEYS, Profile, Range, Report, Request, Response};
-use kvs_edge::mirror::{Fault, Host, Incoming, Journals, Local, LocalChanges, State};
+use kvs_edge::mirror::{Fault, Host, Incoming, Journals, Local, LocalChanges, Notice, State};
 use kvs_edge::receipt::Run;
 use kvs_edge::roll_call::Call;
 use kvs_edge::status::Direction;
 use kvs_storage::caller::Caller;
 use kvs_storage::records::mirrored::{self, RowRange};
-use kvs_storage::records::{
-    Change, ChangesCursor, Cursor as _, KeyFilter as _, Operation, View, withdrawal,
-};
+use kvs_storage::records::{Change, ChangesCursor, Cursor as _, KeyFilter as _, Operation, View};
 use kvs_storage::store::StoreError;
 use kvs_storage::writer::{Aborted, SubmitError, Write, WriteError};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
+use self::modes::PushedModes;
 use super::hidden::Recheck;
-use super::{HubConnection, conflicts, route, status};
+use super::{HubConnection, clients, route, status};
 use crate::database::edges::{EdgeRecord, OwnMirror};
 use crate::node::Node;
 
@@ -47,6 +47,8 @@ pub(super) struct MirrorHost {
     run: Run,
     committed: watch::Receiver<u64>,
     recheck: Recheck,
+    pushed_modes: PushedModes,
+    notices: BTreeSet<Notice>,
     /// Whether the last atomic write was refused for lack of space. The monitor of the disk may see that later, or no more.
     has_lacked_space: bool,
 }
@@ -63,6 +65,8 @@ impl MirrorHost {
             run,
             committed: node.database.writer().committed(),
             recheck: Recheck::default(),
+            pushed_modes: PushedModes::default(),
+            notices: BTreeSet::new(),
             has_lacked_space: false,
             node,
         })
@@ -100,81 +104,18 @@ impl MirrorHost {
         self.node.database.version(&RecordId::value(key.clone())).await.map_err(failed)
     }
 
+    /// A key as the original of a push.
     async fn local(&self, key: &Key) -> Result<Local, Fault> {
         let newest = self.newest(key).await?;
+        let entry = mirrored::entry(key, newest.as_ref(), self.passed_time()).map_err(failed)?;
+        let head = newest.as_ref().map(Version::head);
         Ok(Local {
-            entry: mirrored::entry(key, newest.as_ref(), self.passed_time()).map_err(failed)?,
+            entry: self.node.with_readers(entry, key, head).await.map_err(failed)?,
             version: newest.as_ref().map(|version| version.uuid),
             timestamp: newest.as_ref().map_or(Timestamp::MIN, |version| version.timestamp),
             lacks_lineage: newest.as_ref().is_some_and(|version| version.lineage.is_none()),
             is_restored: newest.is_some_and(|version| !self.node.knows_member(version.origin.node)),
         })
-    }
-
-    /// As for versions of other nodes, the schemas and limits of the edge do not apply: the copy must equal its owner's.
-    async fn prepare(&self, copy: Incoming) -> Result<Vec<Write>, Fault> {
-        let is_hidden = matches!(&copy, Incoming::Pulled(entry) if self.recheck.hides(entry));
-        let winning = if let Incoming::Winning(hub, _) = &copy { Some(hub.clone()) } else { None };
-        let (entry, expected) = match copy {
-            Incoming::Losing(hub, since) => return self.list_loss_of_hub(hub, since).await,
-            Incoming::Pulled(entry) => (entry, None),
-            Incoming::Returned(entry, version) | Incoming::Winning(entry, version) => {
-                (entry, Some(version))
-            }
-            Incoming::Evicted(key, version) => (Entry { key, ..Entry::default() }, Some(version)),
-        };
-        let (key, settings) =
-            (Key::client(&entry.key).map_err(failed)?, self.node.database.settings());
-        let Local { entry: current, version, .. } = self.local(&key).await?;
-        let command =
-            mirrored::command(&current, entry.content, self.passed_time(), |kind, bytes| {
-                let kind = ContentType::parse(kind).map_err(failed)?;
-                Ok(if settings.compression_enabled {
-                    Value::compressed(kind, bytes, settings.compression_level)
-                } else {
-                    Value::plain(kind, bytes)
-                })
-            })?;
-        let conflict = match (winning.filter(|_| expected == Some(version)), &command) {
-            (Some(hub), Some(Command::Put { uuid, .. } | Command::Delete { uuid, .. })) => {
-                self.list_own_loss(&key, &hub, *uuid).await?
-            }
-            _ => None,
-        };
-        let guarded = |command| match expected {
-            Some(version) => Command::Return(version, Box::new(command)),
-            None => command,
-        };
-        // The mark comes first, since no comparison finds the key once it is deleted.
-        let mark = (is_hidden && current.written.is_some()).then(|| withdrawal(&key));
-        let write = command
-            .map(|command| Write { record: RecordId::value(key), command: guarded(command) });
-        Ok(mark.transpose().map_err(failed)?.into_iter().chain(conflict).chain(write).collect())
-    }
-
-    /// `uuid` is the id that the hub's version gets here.
-    async fn list_own_loss(
-        &self,
-        key: &Key,
-        hub: &Entry,
-        uuid: VersionId,
-    ) -> Result<Option<Write>, Fault> {
-        let Some(local) = self.newest(key).await? else { return Ok(None) };
-        let winner = Version { uuid, ..conflicts::as_version(hub, &local)? };
-        conflicts::record(key.clone(), local, &winner).map(Some)
-    }
-
-    async fn list_loss_of_hub(&self, hub: Entry, since: Timestamp) -> Result<Vec<Write>, Fault> {
-        let key = Key::client(&hub.key).map_err(failed)?;
-        let Some(local) = self.newest(&key).await? else { return Ok(Vec::new()) };
-        let mut lost = conflicts::as_version(&hub, &local)?;
-        // Whatever the hub's clock shows, the loser belongs into the history, and an erasure covers it.
-        lost.timestamp = lost.timestamp.min(local.timestamp.before());
-        let record = conflicts::record(key.clone(), lost, &local)?;
-        let (newest, start) = (local.head(), self.run.after);
-        let was_seen =
-            self.view(move |view| conflicts::was_seen(view, &key, newest, &hub, since, start));
-        Ok(if was_seen.await? { Vec::new() } else { vec![record] })
     }
 
     /// The writes that save the state, the session and the journal.
@@ -294,13 +235,19 @@ impl Host for MirrorHost {
             Some(_) => self.recheck.take_due(&self.node, pulled).await.map_err(failed)?,
             None => Vec::new(),
         };
+        let (metadata, deleted) = self
+            .pushed_modes
+            .follow(&self.node, &pushed, &page.items, after.is_none())
+            .await
+            .map_err(failed)?;
         let keys = page
             .items
             .iter()
             .filter(|change| self.is_hint(change, &pushed))
             .map(|change| change.key.to_string());
         Ok(LocalChanges {
-            keys: keys.chain(rechecked).collect(),
+            keys: keys.chain(rechecked).chain(deleted).collect(),
+            metadata,
             cursor: page.next.to_text(),
             more: page.more,
             latest,
@@ -315,8 +262,8 @@ impl Host for MirrorHost {
 
     async fn scan(&mut self, range: &Range) -> Result<Fingerprints, Fault> {
         let rows = RowRange::try_from(range).map_err(failed)?;
-        let now = self.passed_time();
-        self.view(move |view| view.fingerprints(&rows, ScanLimit::EDGE, now)).await
+        let (role, now) = (self.node.role_in(range, Direction::Push), self.passed_time());
+        self.view(move |view| view.fingerprints(&rows, &role, ScanLimit::EDGE, now)).await
     }
 
     async fn read(&mut self, keys: &[String]) -> Result<Vec<Local>, Fault> {
@@ -335,7 +282,7 @@ impl Host for MirrorHost {
     async fn write(&mut self, state: &State, copies: Vec<Incoming>) -> Result<(), Fault> {
         let (mut writes, mut refusal) = (self.begin_write(state)?, None);
         for copy in copies {
-            match self.prepare(copy).await {
+            match self.prepare(state, copy).await {
                 Ok(prepared) => writes.extend(prepared),
                 // One key must not hold up the others.
                 Err(fault) => refusal = refusal.or(Some(fault)),
@@ -352,7 +299,7 @@ impl Host for MirrorHost {
     async fn write_atomic(&mut self, state: &State, pulled: Vec<Entry>) -> Result<(), Fault> {
         let mut writes = self.begin_write(state)?;
         for entry in pulled {
-            writes.extend(self.prepare(Incoming::Pulled(entry)).await?);
+            writes.extend(self.prepare(state, Incoming::Pulled(entry)).await?);
         }
         let database = &self.node.database;
         let written = database.write_atomic(Subject::Node, writes).await;
@@ -368,6 +315,17 @@ impl Host for MirrorHost {
         };
         database.edges().write().running = Some(state.clone());
         Ok(())
+    }
+
+    fn note_new_readers(&mut self, pushed: &Entry) {
+        if pushed.content.is_some() && pushed.privacy().is_some() {
+            self.notices.insert(Notice::PrivateAtHub(copies::group_as_word(pushed)));
+        }
+    }
+
+    fn take_notices(&mut self) -> BTreeSet<Notice> {
+        self.notices.extend(clients::expiring(&self.node).map(Notice::OfClients));
+        std::mem::take(&mut self.notices)
     }
 
     fn has_room(&self) -> bool {
@@ -423,6 +381,10 @@ impl Host for MirrorHost {
     fn route_problem(&self) -> Option<String> {
         let routes = self.node.database.edges().routes();
         routes.pending(self.hub.invitation()).and(routes.problem.clone())
+    }
+
+    fn client_problem(&self) -> Option<String> {
+        clients::expired(&self.node)
     }
 }
 

@@ -2,15 +2,19 @@
 
 use super::{Code, Facts, Problem};
 use crate::node::Node;
+use crate::node::edge::ListedEdge;
 
-/// How many silent edges the problem names.
+/// How many edges a problem names.
 const NAMED: usize = 3;
 
 pub(super) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
     if !facts.node.is_synced() {
         return Vec::new();
     }
-    of_mirror(facts.node).into_iter().chain(silent_edges(facts.node)).collect()
+    [of_mirror, silent_edges, edges_with_lost_values]
+        .iter()
+        .filter_map(|of| of(facts.node))
+        .collect()
 }
 
 fn of_mirror(node: &Node) -> Option<Problem> {
@@ -29,18 +33,34 @@ fn of_mirror(node: &Node) -> Option<Problem> {
 
 /// This is only a note: edges are made to be offline, and one that is switched off must not degrade its hub.
 fn silent_edges(node: &Node) -> Option<Problem> {
+    let names = names_of(node, |edge| edge.is_silent() && !edge.user.disabled)?;
+    Some(Problem::new(
+        Code::EdgesSilent,
+        format!("edges have not reported for more than eleven minutes: {names}"),
+        "see `kvs edge list`; unless they are offline on purpose, run `kvs edge status` there",
+    ))
+}
+
+/// This is only a note too, since nothing ends it before the conflicts expire.
+fn edges_with_lost_values(node: &Node) -> Option<Problem> {
+    let names = names_of(node, |edge| {
+        edge.last.is_some_and(|last| last.report.has_lost_values) && !edge.user.disabled
+    })?;
+    Some(Problem::new(
+        Code::EdgesKeepLostValues,
+        format!("edges keep values that this hub has lost: {names}"),
+        "run `kvs conflicts` at these edges within seven days of the loss, and write the values that you need here again",
+    ))
+}
+
+/// The first of the edges that meet a condition, if any does.
+fn names_of(node: &Node, is_named: impl Fn(&ListedEdge<'_>) -> bool) -> Option<String> {
     let (mut names, mut others) = (Vec::new(), 0_usize);
-    node.visit_edges(|edge| match edge.is_silent() && !edge.user.disabled {
+    node.visit_edges(|edge| match is_named(&edge) {
         true if names.len() < NAMED => names.push(edge.user.name.to_string()),
         true => others += 1,
         false => {}
     });
     names.extend((others > 0).then(|| format!("and {others} more")));
-    (!names.is_empty()).then(|| {
-        Problem::new(
-            Code::EdgesSilent,
-            format!("edges have not reported for more than eleven minutes: {}", names.join(", ")),
-            "see `kvs edge list`; unless they are offline on purpose, run `kvs edge status` there",
-        )
-    })
+    (!names.is_empty()).then(|| names.join(", "))
 }

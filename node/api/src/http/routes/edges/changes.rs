@@ -39,6 +39,7 @@ pub(super) async fn answer(mut call: Call, mut follow: Follow) -> HandlerResult 
     let mut disk = node.database().disk_changes();
     let mut assignments = node.database().edges().assignments();
     let (mut outages, mut stale_at_first) = (call.shared.watchers.outages(), None);
+    let mut privacy_at_first = None;
     call.release_body();
     let edge = InvitedCaller::new(&mut call.context)?;
     let listener = edge.listen(&follow.prefixes, std::mem::take(&mut follow.calls));
@@ -76,6 +77,7 @@ pub(super) async fn answer(mut call: Call, mut follow: Follow) -> HandlerResult 
         if !(follow.wait || is_passing)
             || changes.is_cut_off != follow.was_cut_off
             || has_other_stale
+            || *privacy_at_first.get_or_insert(changes.privacy) != changes.privacy
             || !changes.is_empty()
             || follow.is_holding && is_whole
             || deadline <= now
