@@ -334,7 +334,7 @@ pub struct GoverningMetadata {
     pub meta: Meta,
     /// Who first wrote its value; without a value, its metadata.
     pub first_writer: Option<UserId>,
-    /// The number of segments of its key if a client has set the mode there, and otherwise 0.
+    /// The number of segments of the key on which a client has set its mode, which may be an ancestor. 0 if there is none.
     pub mode_depth: usize,
 }
 

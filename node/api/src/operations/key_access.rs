@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kvs_core::access::{AccessDecision, Action, Reason, Resource};
 use kvs_core::decide::PermissionGuard;
-use kvs_core::{Absence, Head, Key, Meta, Right, UnixMillis, UserId, Version};
+use kvs_core::{Absence, Head, Key, Meta, Privacy, Right, UnixMillis, UserId, Version};
 use kvs_storage::records::AclContext;
 use smallvec::SmallVec;
 
@@ -126,7 +126,10 @@ pub(super) async fn check_metadata(
     let group = after.group.filter(|group| Some(*group) != before.group);
     let mut actions = vec![Action::Read];
     actions.extend((before.owner != after.owner).then_some(Action::ChangeOwner));
-    actions.push(Action::ChangeMetadata { group, above_others: reading.await? });
+    // A mode can replace the privacy of copies, also of deleted ones and of those that have yet to arrive.
+    let was_private = acl.head.as_ref().and_then(|head| Privacy::of_owner(head.owner?)).is_some();
+    let may_open = after.mode.is_some() && (was_private || context.node.may_get_copies(key));
+    actions.push(Action::ChangeMetadata { group, above_others: reading.await? || may_open });
     check(context, key, acl, &actions)
 }
 

@@ -24,7 +24,9 @@ impl Resource<'_> {
             let may_read = |class| meta.effective_mode().allows(class, Permission::Read);
             (!may_read(Class::Others)).then(|| {
                 let group = meta.group.filter(|_| may_read(Class::Group)).and_then(tag_of);
-                let depth = key.segments().count().try_into().unwrap_or(u8::MAX);
+                let depth =
+                    if self.mode_depth == 0 { key.segments().count() } else { self.mode_depth };
+                let depth = depth.try_into().unwrap_or(u8::MAX);
                 Privacy { group: group.unwrap_or(GroupTag::NONE), depth }
             })
         });

@@ -116,7 +116,11 @@ fn read_governing<E>(
     let Some((key, version)) = metadata.governing(key, &current)? else { return Ok(None) };
     let is_inherited = fields::is_inherited(&version, Field::Mode);
     let Body::Meta(meta) = version.body else { return Ok(None) };
-    let mode_depth = if meta.mode.is_none() || is_inherited { 0 } else { key.segments().count() };
+    let mode_depth = match meta.mode {
+        None => 0,
+        Some(_) if is_inherited => metadata.mode_depth(&key, &current)?,
+        Some(_) => key.segments().count(),
+    };
     let value = current(&RecordId::value(key.clone()))?;
     let first_writer = value.map_or(version.owner, |value| value.owner);
     Ok(Some(Arc::new(GoverningMetadata { key, meta, first_writer, mode_depth })))
@@ -311,7 +315,12 @@ impl View<'_> {
             let mut rows = self.read.scan(Column::Data, &start, &end);
             let mut looked = 0;
             while let Some((row_key, value)) = rows.next()? {
-                if super::head_of(row_key, value)?.absence(self.now).is_some() {
+                let head = super::head_of(row_key, value)?;
+                // A mode would also open the past of a private copy.
+                if head.owner.and_then(Privacy::of_owner).is_some() {
+                    return Ok(true);
+                }
+                if head.absence(self.now).is_some() {
                     continue;
                 }
                 let owner = Self::owner_of(row_key, value)?;

@@ -139,6 +139,23 @@ impl MetaKeys {
         self.0.write().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// [`GoverningMetadata::mode_depth`] for a key.
+    pub(super) fn mode_depth<E>(
+        &self,
+        key: &Key,
+        current: impl Fn(&RecordId) -> Result<Option<Version>, E>,
+    ) -> Result<usize, E> {
+        for record in self.near(key).into_iter().map(RecordId::meta) {
+            if let Some(version) = current(&record)?
+                && let Body::Meta(meta) = &version.body
+                && !fields::is_inherited(&version, Field::Mode)
+            {
+                return Ok(meta.mode.map_or(0, |_| record.key.segments().count()));
+            }
+        }
+        Ok(0)
+    }
+
     /// The metadata that governs a key: the nearest at or above it. `current` reads the current version of a record.
     ///
     /// A mode that no client has set there grants no more than the metadata above it does now. Otherwise setting a `ttl`

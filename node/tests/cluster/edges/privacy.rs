@@ -2,7 +2,7 @@
 
 use kvs_client::Client;
 use reqwest::Method;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{AUTH, Hub, SHOP, administrator, invite, start_edge, until_mirrored, until_value};
 use crate::support::{Home, Process, wait};
@@ -15,9 +15,9 @@ fn run_all(home: &Home, lines: &[&str]) {
     }
 }
 
-/// The user `display`, who has the scope to read all keys.
+/// The user `display`, who has the scopes to read and write all keys.
 fn reader(home: &Home, node: &Process) -> Client {
-    home.run("user create display --scope read".split(' '));
+    home.run("user create display --scope read --scope write".split(' '));
     let token = home.run("token create --user display".split(' '));
     Client::new(&node.url(), Some(token.trim())).unwrap()
 }
@@ -57,6 +57,11 @@ async fn a_private_key_is_copied_only_for_administrators_and_a_group_of_the_same
     until_value(&at_edge, "catalog/tea", Some("1")).await;
     assert_eq!(at_hub.get("state/wages/ann").await.unwrap_err().status(), Some(404));
     assert_eq!(at_edge.get(PIN).await.unwrap_err().status(), Some(404));
+    for (client, key) in [(&at_edge, "catalog/secrets/later"), (&at_hub, "state/later")] {
+        let (path, open) = (format!("kv/{key}/_metadata"), json!({"mode": "cdwr---r---r"}));
+        let opening = client.call_route::<Value>(Method::PUT, &path, &open).await;
+        assert!(matches!(opening.unwrap_err().status(), Some(403 | 404)), "{key}");
+    }
     hub.until_listed(|edge| edge.events.iter().any(|it| it.text.contains("group add tills"))).await;
 
     run_all(&home, &["group create tills", "group add tills display"]);
@@ -71,7 +76,12 @@ async fn a_private_key_is_copied_only_for_administrators_and_a_group_of_the_same
 
     hub.run("cp state/wages/ann archive/ann");
     assert_eq!(at_hub.get("archive/ann").await.unwrap_err().status(), Some(404));
+    // Further metadata below a mode inherits it, and does not undo it.
     hub.run("chmod cdwr---r---r state/wages");
+    hub.run("chown root state/wages/ann");
+    home.run("chown root state/wages/bob".split(' '));
+    home.run("put state/wages/bob 4".split(' '));
+    until_value(&at_hub, "state/wages/bob", Some("4")).await;
     until_value(&at_hub, "state/wages/ann", Some("3")).await;
 }
 

@@ -67,6 +67,15 @@ impl Node {
         Ok(())
     }
 
+    /// Whether copies from a hub or an edge can arrive at or below a key.
+    pub fn may_get_copies(&self, key: &Key) -> bool {
+        let Some(known) = self.database.edges().read() else { return false };
+        let pulled = known.invited().into_iter().flat_map(|grant| &grant.pull);
+        let claimed = known.own.iter().flat_map(|own| own.state.claimed()).map(|at| &at.prefix);
+        let pushed = known.pushers.iter().filter(|(_, users)| !users.is_empty()).map(|(at, _)| at);
+        pulled.chain(claimed).chain(pushed).any(|prefix| overlap(prefix, key.as_str()))
+    }
+
     pub fn check_not_pulled(&self, concerns: impl Fn(&str) -> bool) -> Result<(), OwnedElsewhere> {
         let Some(known) = self.database.edges().read() else { return Ok(()) };
         let Some(state) = known.own.as_ref().map(|own| &own.state) else { return Ok(()) };
