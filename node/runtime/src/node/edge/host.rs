@@ -187,6 +187,7 @@ impl Host for MirrorHost {
         let response = self.hub.call(request).await?;
         self.recheck.note(&response);
         if let Response::Report(hub) = &response {
+            self.pushed_modes.has_new_assignment |= hub.assignment.is_some();
             let clock = self.node.database.clock();
             clock.with_keeper(|keeper, reading| {
                 keeper.note_hub_time(hub.time, reading.uptime);

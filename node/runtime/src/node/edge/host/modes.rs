@@ -12,6 +12,8 @@ use crate::node::Node;
 pub(super) struct PushedModes {
     /// [`Node::privacy_stamp`] at the last changes. `None` if the mirror has taken a new cursor since.
     stamp: Option<u32>,
+    /// Whether the hub has sent an assignment since. It does so after its upgrade, before which it may have ignored readers.
+    pub(super) has_new_assignment: bool,
 }
 
 impl PushedModes {
@@ -39,15 +41,15 @@ impl PushedModes {
             if has_changed {
                 changed.push(prefix.as_str().to_owned());
             }
-            // A mirror with a new cursor compares anyway.
-            if has_changed || self.stamp.is_none() {
+            // A mirror with a new cursor or assignment compares anyway.
+            if has_changed || self.stamp.is_none() || self.has_new_assignment {
                 let (prefix, caller) = (prefix.clone(), Caller::local_admin());
                 deleted.extend(
                     node.database.view(&caller, move |view| private_pasts(view, &prefix)).await?,
                 );
             }
         }
-        self.stamp = Some(stamp);
+        *self = Self { stamp: Some(stamp), has_new_assignment: false };
         Ok((changed, deleted))
     }
 }
