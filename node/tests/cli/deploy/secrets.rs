@@ -137,7 +137,8 @@ async fn a_password_reaches_the_application_at_an_edge_and_shows_up_nowhere_else
         );
     }
     // The logs, the backup and the temporary files are all in this folder. Only the two stores may have the password.
-    shop.shell(&format!("grep -rl {MARK} .")).assert().success();
+    // With `-q`, a match counts even if the erasure removes a file of the store meanwhile.
+    shop.shell(&format!("grep -rq {MARK} .")).assert().success();
     shop.shell(&format!("grep -rl {MARK} . --exclude-dir=store")).assert().code(1);
 }
 
