@@ -1402,7 +1402,7 @@ spec:
                       type: string
                     type: array
                   backup_retention:
-                    description: "Age after which a backup of this node is deleted, if there is a newer one. Longer: more disk space. Allowed: 1h to 36500d."
+                    description: "Age after which a backup of this node is deleted, unless it is among the newest seven. Longer: more disk space. Allowed: 1h to 36500d."
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
@@ -1431,7 +1431,7 @@ spec:
                         type: string
                     type: object
                   backup_schedule:
-                    description: "Schedule of backups, as five cron fields: minute, hour, day of the month, month, day of the week, such as `0 3 * * *`. They are in UTC unless a time zone precedes them, as in `CRON_TZ=Europe/Helsinki 0 3 * * *`. Missed backups are made up for once. Default: backups only on request. Reloaded without a restart."
+                    description: "Schedule of backups: `daily`, which skips days without a change, `never`, or five cron fields: minute, hour, day of the month, month, day of the week, such as `0 3 * * *`. They are in UTC unless a time zone precedes them, as in `CRON_TZ=Europe/Helsinki 0 3 * * *`. Missed backups are made up for once. Default: `daily`, or `never` on an edge. Reloaded without a restart."
                     type: string
                   backup_target:
                     description: "Location of backups: a folder, or `s3://bucket/prefix` (see `backup_s3`). Default: backups in `data_dir`, which are lost with the disk."
@@ -1551,7 +1551,7 @@ spec:
                     - message: "write a duration such as 30s: a whole number and its unit, one of ms, s, m, h, d"
                       rule: self.matches('^[0-9]+(ms|s|m|h|d)$')
                   join_only:
-                    description: "Prevents a new node from founding a cluster: it waits for a member to join. Otherwise, new nodes that reach only each other found a second cluster while all members of the first are unreachable. Reloaded without a restart."
+                    description: "Prevents a new node from founding a cluster: it waits for a member to join. Otherwise, new nodes found an empty store if all their seeds are empty too, even if the cluster has other members. Reloaded without a restart."
                     type: boolean
                   kubernetes:
                     description: |-
@@ -1723,7 +1723,9 @@ spec:
                             `root`.
                           type: string
                         scopes:
-                          description: "Scopes that these sign-ins request, separated by spaces. Default: `openid profile email`."
+                          description: |-
+                            Scopes that these sign-ins request, separated by spaces. Default: `openid profile email`, and with `groups_claim` also
+                            `groups`, if the issuer offers that scope.
                           type: string
                         user_claim:
                           description: "Claim with the name of the user. Default: `sub`."
@@ -1769,7 +1771,7 @@ spec:
                     description: "Number of older versions to keep for each key. Writes that repeat a value do not push out the values before it. More: longer history, but proportionally more disk space. Allowed: 1 to 255."
                     type: integer
                   seed_timeout:
-                    description: "How long new nodes that reach only each other wait for a seed that does not answer, before they found a cluster. That seed may have the data. Shorter: a cluster forms sooner while one of its machines is missing, but new nodes may found a second store while the only member restarts. Allowed: 1s to 1h."
+                    description: "Upper limit of the six gossip intervals for which a new node without seeds waits for members that look for it, before it founds a cluster. A node with seeds waits for all of them without a limit. Allowed: 1s to 1h."
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
