@@ -106,7 +106,7 @@ pub struct Edge {
     pub name: String,
     /// One of the machines that share an invitation.
     pub machine: Option<String>,
-    /// `invited` until its first report, then `ok`, `updating`, `failing`, `silent` or `disabled`.
+    /// `invited` until its first report, then `ok`, `updating`, `failing`, `silent`, `disabled` or `revoked`.
     pub state: String,
     /// Prefixes that the hub owns.
     pub pull: Vec<String>,
@@ -135,7 +135,8 @@ pub struct Edge {
 }
 
 impl Edge {
-    pub const STATES: [&str; 6] = ["invited", "ok", "updating", "failing", "silent", "disabled"];
+    pub const STATES: [&str; 7] =
+        ["invited", "ok", "updating", "failing", "silent", "disabled", "revoked"];
 }
 
 impl EdgeStatus {

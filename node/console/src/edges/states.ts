@@ -6,6 +6,7 @@ export const BADGES: Record<string, string> = {
   invited: "",
   ok: "good",
   disabled: "",
+  revoked: "",
 };
 
 export const STATES = Object.keys(BADGES);

@@ -3,6 +3,8 @@
 //! An entry has only the hash of the account's key, and earlier releases must be able to verify it. So a note is stored
 //! beside it. The hash proves the key in the note, but not its other fields.
 
+mod edges;
+
 use serde::{Deserialize, Serialize};
 use uuid::{Uuid, Variant};
 
@@ -58,6 +60,9 @@ impl AccountNote {
             Some(owner) => format!("token {id} of user {}", user(owner)),
             None => format!("token {id}"),
         };
+        if let Some((kind, id)) = edges::subject(&self.key) {
+            return Some(format!("{kind} {}", user(id)));
+        }
         Some(match AccountPath::parse(&Key::system(&self.key).ok()?)? {
             AccountPath::User(name) => format!("user {name}"),
             AccountPath::Group(name) => format!("group {name}"),

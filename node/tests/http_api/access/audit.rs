@@ -194,6 +194,8 @@ async fn entries_say_which_account_was_changed_and_how_also_after_its_deletion()
         ("DELETE /api/users/backdoor", ""),
         ("POST /api/users", r#"{"name":"ann"}"#),
         ("DELETE /api/users/ann/tokens", ""),
+        ("PUT /api/edges/shop", r#"{"pull":["a"]}"#),
+        ("PUT /api/edges/shop", r#"{"route":{"hub":["http://hub.test"]}}"#),
     ] {
         assert!(node.as_root(line, body).await.status.is_success(), "{line}");
     }
@@ -216,6 +218,8 @@ async fn entries_say_which_account_was_changed_and_how_also_after_its_deletion()
         "group ops: deleted",
         "user backdoor: deleted",
         "all tokens of user ann: revoked",
+        "edge shop: invited, pulled prefixes set to [a]",
+        "edge shop: invited, addresses set to [http://hub.test]",
     ] {
         assert!(listed.iter().any(|change| change == expected), "{expected} in {listed:#?}");
     }

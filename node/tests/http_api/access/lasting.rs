@@ -201,6 +201,9 @@ async fn a_revocation_ends_the_invitations_enrolments_and_edges_that_come_from_i
     for login in [&invited, &enrolled, &late] {
         assert_eq!(log_in(&node, login).await, None, "{login}");
     }
+    let edges = node.as_root("GET /api/edges", "").await.expect(200).json();
+    let states: Vec<_> = edges["items"].as_array().unwrap().iter().map(|it| &it["state"]).collect();
+    assert_eq!(states, ["invited", "revoked", "revoked"], "{edges}");
     assert!(log_in(&node, &unrelated).await.is_some());
     node.as_root("POST /api/keys", r#"{"revoke_old":true}"#).await.expect(201);
     assert_eq!(log_in(&node, &unrelated).await, None, "no edge has reported to use it");

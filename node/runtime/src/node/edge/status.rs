@@ -1,8 +1,8 @@
 //! The status of this edge, and of the edges of this hub.
 
-use kvs_core::account::User;
+use kvs_core::account::{Directory, User};
 use kvs_core::timekeeper::Now;
-use kvs_core::{Key, Prefix, UnixMillis};
+use kvs_core::{Key, Prefix, UnixMillis, UserId};
 use kvs_edge::delivery::EdgeTag;
 use kvs_edge::invitation::Grant;
 use kvs_edge::message::Profile;
@@ -13,8 +13,8 @@ use kvs_storage::caller::Caller;
 use super::members::MemberAddresses;
 use super::runner::STARTING;
 use crate::database::ReadError;
-use crate::database::edges::Received;
-use crate::database::edges::terms::Terms;
+use crate::database::edges::terms::{Secret, Terms};
+use crate::database::edges::{KnownEdges, Received};
 use crate::node::Node;
 
 const NO_INVITATION: &str = "this node has no invitation (`edge_file`); run `kvs edge join`, or \
@@ -30,6 +30,8 @@ pub struct ListedEdge<'a> {
     pub last: Option<&'a Received>,
     /// The machine of a second store with this name.
     displaced: Option<&'a str>,
+    /// The state that its reports do not show, if its credentials have ended.
+    lock_out: Option<&'static str>,
     now: Now,
 }
 
@@ -89,6 +91,7 @@ impl Node {
         for user in directory.users(now.time) {
             let Some(terms) = known.terms.get(&user.id) else { continue };
             let displaced = known.displaced(user.id, now.uptime);
+            let lock_out = lock_out(&known, &directory, user.id, now.time);
             let reports = known.reports.get(&user.id).into_iter().flatten();
             let reports = reports
                 .filter(|(machine, _)| machine.is_some() == terms.grant.shared)
@@ -101,11 +104,12 @@ impl Node {
                     terms,
                     last: reports.max_by_key(|last| last.at),
                     displaced,
+                    lock_out,
                     now,
                 });
             }
             valid.for_each(|last| {
-                visit(ListedEdge { user, terms, last: Some(last), displaced, now });
+                visit(ListedEdge { user, terms, last: Some(last), displaced, lock_out, now });
             });
         }
     }
@@ -140,8 +144,37 @@ pub(super) fn prefixes(status: &EdgeStatus, direction: Direction) -> Vec<Prefix>
         .collect()
 }
 
+/// `revoked` if no device can connect any more, and `invited` if only one with a new invitation can.
+fn lock_out(
+    known: &KnownEdges,
+    directory: &Directory,
+    user: UserId,
+    now: UnixMillis,
+) -> Option<&'static str> {
+    let newest = known.terms.get(&user)?.secrets.last()?;
+    let has_ended = |secret: &Secret| secret.is_revoked(user, directory, now);
+    let is_unusable = || {
+        let id = newest.id(user);
+        has_ended(newest)
+            || directory.token_record(id).is_some() && directory.valid_token(id, now).is_none()
+    };
+    let Some(in_use) = known.secrets.get(&user) else {
+        // An edge that reports without a secret has its tokens from elsewhere.
+        return (!known.reports.contains_key(&user) && is_unusable()).then_some("revoked");
+    };
+    // A device can outlast that secret with a token from before release 0.6, or with a secret that a restore has lost.
+    let is_locked_out = has_ended(in_use)
+        && known.profiles(user).all(|profile| profile.secret.as_ref() == Some(&in_use.hash))
+        && !directory.token_records().any(|token| {
+            token.user == user
+                && token.id != newest.id(user)
+                && directory.valid_token(token.id, now).is_some()
+        });
+    is_locked_out.then(|| if is_unusable() { "revoked" } else { "invited" })
+}
+
 fn describe(edge: &ListedEdge<'_>, members: &MemberAddresses) -> Edge {
-    let ListedEdge { user, terms, last, displaced, now } = *edge;
+    let ListedEdge { user, terms, last, displaced, lock_out, now } = *edge;
     let second_store = edge.clone_error().map(str::to_owned).or(displaced.map(|machine| {
         format!(
             "an earlier store of this name, on {machine}, has reported within eleven minutes, and cannot push its writes; \
@@ -161,6 +194,7 @@ fn describe(edge: &ListedEdge<'_>, members: &MemberAddresses) -> Edge {
     let version = last.filter(|last| last.report.known.is_none()).map(|_| "0.2".to_owned());
     let state = match last {
         _ if user.disabled => "disabled",
+        _ if let Some(state) = lock_out => state,
         None => "invited",
         Some(_) if edge.is_silent() => "silent",
         Some(last) if last.report.error.is_some() || second_store.is_some() => "failing",

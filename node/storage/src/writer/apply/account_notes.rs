@@ -20,7 +20,14 @@ impl Group<'_> {
     ) {
         let Some(audit) = &self.audit else { return };
         let key = &record.key;
-        if record.kind != Kind::Value || !key.is_system() || AccountPath::parse(key).is_none() {
+        if record.kind != Kind::Value || !key.is_system() {
+            return;
+        }
+        if AccountPath::parse(key).is_none() {
+            let before = || current.and_then(Current::version);
+            if let Some(note) = AccountNote::of_edge(key, before, version) {
+                self.batch.put(Column::Audit, &layout::note(audit.size()), &json(&note));
+            }
             return;
         }
         let before = current.and_then(Current::version).and_then(|old| account_in(key, &old));
