@@ -16,7 +16,7 @@ hub:
   # The key of the authority in that Secret or ConfigMap. Its file is always ca.crt.
   caKey: ca.crt
 
-# Required. The pods that may read all pulled keys without a token, as the peers of a NetworkPolicy.
+# Required. The pods that may read all pulled keys, except private ones, without a token, as the peers of a NetworkPolicy.
 anonymousReaders: []
 
 # The folder on each machine that keeps the data, below NAMESPACE/NAME. If it is empty, the data is in an emptyDir
