@@ -63,15 +63,6 @@ impl Recheck {
         }
     }
 
-    /// Shortens a wait for changes so that it ends when a check that was put off is due.
-    pub(super) fn limit(&self, patience: Duration, uptime: Duration) -> Duration {
-        if self.prefixes.is_empty() {
-            patience
-        } else {
-            patience.min(self.due.saturating_sub(uptime))
-        }
-    }
-
     /// Takes the keys that are to be read now.
     pub(super) async fn take_due(
         &mut self,

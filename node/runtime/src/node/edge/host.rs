@@ -207,7 +207,6 @@ impl Host for MirrorHost {
         request: Request,
         patience: Duration,
     ) -> Result<Option<Response>, Fault> {
-        let patience = self.recheck.limit(patience, self.uptime());
         let changed = async {
             // It fails if the node stops.
             let _ = self.committed.changed().await;
