@@ -20,11 +20,11 @@ async function start(settings: Settings = {}) {
 const names = (page: Page) => page.locator("td:first-child > bdi").allTextContents();
 const cell = (page: Page, column: string) => page.locator(`td[data-label="${column}"]`).first();
 
-/** Replaces the filters. `true` ticks a box. */
+/** Replaces the filters. `true` ticks a box. A label has to match whole words, since "revoked" contains "ok". */
 async function filterBy(page: Page, fields: Record<string, string | true>) {
   await page.getByRole("button", { name: "Clear filters" }).click();
   for (const [label, value] of Object.entries(fields)) {
-    const field = page.locator("search").getByLabel(label);
+    const field = page.locator("search").getByLabel(new RegExp(`\\b${label}\\b`));
     await (value === true ? field.check() : field.fill(value));
   }
 }
