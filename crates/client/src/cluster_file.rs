@@ -2,7 +2,8 @@
 //!
 //! All keys between nodes are derived from them: those that encrypt datagrams, the authority that signs certificates, and the
 //! key of the digest tree. A file has up to [`MAX_SECRETS`] secrets, so that one can be replaced without downtime: add a new
-//! one on all nodes, make it the first on all nodes, and then remove the old one.
+//! one on all nodes, make it the first on all nodes, and then remove the old one. The authority that clients
+//! trust is replaced in the same steps.
 
 mod disk;
 mod secret;
@@ -15,6 +16,8 @@ use kvs_types::SiteName;
 use uuid::{Builder, Uuid};
 
 pub use self::disk::{FileError, MAX_SIZE};
+#[cfg(feature = "peer")]
+pub(crate) use self::secret::hex;
 pub use self::secret::{Secret, SigningKey};
 pub use self::text::ParseError;
 
@@ -31,6 +34,8 @@ pub struct ClusterFile {
     /// 1 to [`MAX_SECRETS`] different ones. Nodes use the first and accept all.
     secrets: Vec<Secret>,
     signing_key: SigningKey,
+    /// The seeds of the authorities for clients. Empty until the first one is replaced, so that 0.5 can read the file.
+    authorities: Vec<Secret>,
 }
 
 /// A cluster file with addresses of members, which is all that a new node needs. It serves as a cluster file too.
@@ -79,6 +84,7 @@ impl ClusterFile {
             cluster: Builder::from_random_bytes(id).into_uuid(),
             secrets: vec![Secret::new(secret)],
             signing_key: SigningKey::new(seed),
+            authorities: Vec::new(),
         }
     }
 
@@ -103,15 +109,7 @@ impl ClusterFile {
     ///
     /// There are too many secrets, or this is a duplicate.
     pub fn add_secret(&mut self, random: [u8; 32]) -> Result<(), RingError> {
-        let secret = Secret::new(random);
-        if self.secrets.contains(&secret) {
-            return Err(RingError::Twice);
-        }
-        if self.secrets.len() >= MAX_SECRETS {
-            return Err(RingError::Full);
-        }
-        self.secrets.push(secret);
-        Ok(())
+        add(&mut self.secrets, random)
     }
 
     /// Makes the secret with this index the first.
@@ -120,10 +118,7 @@ impl ClusterFile {
     ///
     /// There is no such secret.
     pub fn promote(&mut self, at: usize) -> Result<(), RingError> {
-        self.check(at)?;
-        let secret = self.secrets.remove(at);
-        self.secrets.insert(0, secret);
-        Ok(())
+        promote(&mut self.secrets, at)
     }
 
     /// Removes the secret with this index.
@@ -132,16 +127,80 @@ impl ClusterFile {
     ///
     /// There is no such secret, or it is the first.
     pub fn drop_secret(&mut self, at: usize) -> Result<(), RingError> {
-        self.check(at)?;
-        if at == 0 {
-            return Err(RingError::First);
-        }
-        self.secrets.remove(at);
-        Ok(())
+        remove(&mut self.secrets, at)
     }
 
-    fn check(&self, at: usize) -> Result<(), RingError> {
-        let count = self.secrets.len();
-        if at < count { Ok(()) } else { Err(RingError::Absent { number: at + 1, count }) }
+    /// The number of authorities that clients must trust.
+    pub fn ca_count(&self) -> usize {
+        self.ca_seeds().len()
     }
+
+    /// Adds an authority, which clients are given but which does not sign yet.
+    ///
+    /// # Errors
+    ///
+    /// There are too many authorities, or this is a duplicate.
+    pub fn add_ca(&mut self, random: [u8; 32]) -> Result<(), RingError> {
+        self.change_authorities(|ring| add(ring, random))
+    }
+
+    /// Lets the authority with this index sign.
+    ///
+    /// # Errors
+    ///
+    /// There is no such authority.
+    pub fn promote_ca(&mut self, at: usize) -> Result<(), RingError> {
+        self.change_authorities(|ring| promote(ring, at))
+    }
+
+    /// Removes the authority with this index.
+    ///
+    /// # Errors
+    ///
+    /// There is no such authority, or it is the one that signs.
+    pub fn drop_ca(&mut self, at: usize) -> Result<(), RingError> {
+        self.change_authorities(|ring| remove(ring, at))
+    }
+
+    fn change_authorities(
+        &mut self,
+        change: impl FnOnce(&mut Vec<Secret>) -> Result<(), RingError>,
+    ) -> Result<(), RingError> {
+        let mut ring = self.ca_seeds().into_iter().map(Secret::new).collect();
+        change(&mut ring)?;
+        self.authorities = ring;
+        Ok(())
+    }
+}
+
+fn add(ring: &mut Vec<Secret>, random: [u8; 32]) -> Result<(), RingError> {
+    let secret = Secret::new(random);
+    if ring.contains(&secret) {
+        return Err(RingError::Twice);
+    }
+    if ring.len() >= MAX_SECRETS {
+        return Err(RingError::Full);
+    }
+    ring.push(secret);
+    Ok(())
+}
+
+fn promote(ring: &mut [Secret], at: usize) -> Result<(), RingError> {
+    check(ring, at)?;
+    ring[..=at].rotate_right(1);
+    Ok(())
+}
+
+fn remove(ring: &mut Vec<Secret>, at: usize) -> Result<(), RingError> {
+    check(ring, at)?;
+    if at == 0 {
+        return Err(RingError::First);
+    }
+    ring.remove(at);
+    Ok(())
+}
+
+const fn check(ring: &[Secret], at: usize) -> Result<(), RingError> {
+    let count = ring.len();
+    if at < count { Ok(()) } else { Err(RingError::Absent { number: at + 1, count }) }
 }

@@ -67,3 +67,6 @@ pub use selection::Selection;
 pub use types::*;
 #[doc(hidden)]
 pub use version_digest::VersionDigest;
+
+/// The organization in the subject of the certificate authority that every store has for its clients.
+pub const STORE_CA_ORGANIZATION: &str = "KVS store CA";

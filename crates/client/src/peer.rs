@@ -1,6 +1,8 @@
 //! TLS between nodes: a certificate authority derived from the cluster's secret signs the certificates of both sides.
+//! Clients trust another authority, the [`StoreCa`].
 
 mod authority;
+mod store_ca;
 mod verifier;
 
 use std::fmt;
@@ -16,6 +18,7 @@ use rustls::{ClientConfig, Error};
 use uuid::Uuid;
 
 pub use self::authority::{Authority, Signed};
+pub use self::store_ca::{StoreCa, ca_fingerprint};
 pub use self::verifier::{Anybody, Expiry, Verifier, name_of};
 
 /// The only ALPN protocol between nodes: HTTP/2.

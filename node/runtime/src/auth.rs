@@ -21,6 +21,7 @@ use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
 use kvs_client::ClusterFile;
+use kvs_client::peer::StoreCa;
 use kvs_core::account::{AccountPath, Directory, KeyId, Revoked, SigningKey, decode};
 use kvs_core::token::{Claims, Expected, Lifetimes, TokenError};
 use kvs_core::{Body, Key, TokenId, UnixMillis, Version, key};
@@ -91,6 +92,8 @@ pub struct Authenticator {
     pub(crate) recent_uses: RecentUses,
     /// Empty while the node waits for the cluster file.
     cluster_keys: OnceLock<RwLock<ClusterKeys>>,
+    /// With this, the node proves to its clients who it is. Empty in the same time.
+    store_ca: RwLock<Option<Arc<StoreCa>>>,
     lifetimes: Lifetimes,
     /// The tolerated difference between the clocks of two nodes.
     drift: Duration,
@@ -127,6 +130,7 @@ impl Authenticator {
             expired: ExpiredCredentials::default(),
             recent_uses: RecentUses::default(),
             cluster_keys: OnceLock::new(),
+            store_ca: RwLock::default(),
             lifetimes,
             drift,
             clock,
@@ -173,8 +177,15 @@ impl Authenticator {
         let cluster_keys = ClusterKeys::of(file);
         let current = self.cluster_keys.get_or_init(|| RwLock::new(cluster_keys.clone()));
         *current.write().unwrap_or_else(PoisonError::into_inner) = cluster_keys;
+        let ca = file.ca().inspect_err(|error| tracing::error!(%error, "cannot derive the CA"));
+        *self.store_ca.write().unwrap_or_else(PoisonError::into_inner) = ca.ok().map(Arc::new);
         // Signing keys may have to be sealed with a new secret.
         self.generation.send_modify(|generation| *generation += 1);
+    }
+
+    /// The certificate authority that the clients of this store trust. `None` while the node has no cluster file.
+    pub fn store_ca(&self) -> Option<Arc<StoreCa>> {
+        self.store_ca.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Returns whether this node can verify credentials.

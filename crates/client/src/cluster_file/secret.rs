@@ -14,6 +14,7 @@ use super::ClusterFile;
 const GOSSIP: &[u8] = b"kvs cluster file 1: gossip";
 const AUTHORITY: &[u8] = b"kvs cluster file 1: authority";
 const ACCOUNTS: &[u8] = b"kvs cluster file 1: accounts";
+const STORE_CA: &[u8] = b"kvs cluster file 1: store ca";
 const DIGEST: &[u8] = b"kvs cluster file 1: digest";
 const FINGERPRINT: &[u8] = b"kvs cluster file 1: fingerprint";
 const KEY_ID: &[u8] = b"kvs cluster file 1: key id";
@@ -102,6 +103,16 @@ impl ClusterFile {
         derived.map(|bytes| hex(bytes.get(..4).unwrap_or_default())).collect()
     }
 
+    /// The seeds of the authorities that clients trust, of which the first signs. Until the owner replaces it, there is one.
+    /// It comes from the signing key, which no rotation of the secrets changes: clients and edges keep it for years.
+    pub(crate) fn ca_seeds(&self) -> Vec<[u8; 32]> {
+        if self.authorities.is_empty() {
+            vec![hkdf(self.cluster.as_bytes(), self.signing_key.seed(), STORE_CA)]
+        } else {
+            self.authorities.iter().map(|seed| *seed.bytes()).collect()
+        }
+    }
+
     fn derive(&self, at: usize, label: &[u8]) -> Option<[u8; 32]> {
         let secret = self.secrets.get(at).map(Secret::bytes)?;
         Some(hkdf(self.cluster.as_bytes(), secret, label))
@@ -116,7 +127,7 @@ fn hkdf(salt: &[u8], secret: &[u8; 32], label: &[u8]) -> [u8; 32] {
     derived
 }
 
-fn hex(bytes: &[u8]) -> String {
+pub(crate) fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::new(), |mut text, byte| {
         // Writing to a String cannot fail.
         let _ = write!(text, "{byte:02x}");

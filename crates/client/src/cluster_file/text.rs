@@ -51,7 +51,10 @@ impl Invitation {
         check_format(&fields.take("format")?)?;
         let cluster = fields.text("cluster")?;
         let cluster = cluster.parse().map_err(|_why| wrong("cluster", "is not a UUID"))?;
-        let secrets = read_secrets(fields.take("secrets")?)?;
+        let secrets = read_secrets("secrets", "secret", fields.take("secrets")?)?;
+        let authorities = fields.map.remove("authorities");
+        let authorities = authorities
+            .map_or(Ok(Vec::new()), |list| read_secrets("authorities", "authority", list))?;
         let signing_key = read_signing_key(fields.take("signing_key")?)?;
         let mut addresses = |name| {
             let list = fields.map.remove(name).map_or(Ok(Vec::new()), serde_json::from_value);
@@ -61,7 +64,7 @@ impl Invitation {
         let site = fields.map.remove("site").map(serde_json::from_value).transpose();
         let site = site.map_err(|_why| wrong("site", "must be the name of a site"))?;
         fields.end()?;
-        let file = ClusterFile { cluster, secrets, signing_key };
+        let file = ClusterFile { cluster, secrets, signing_key, authorities };
         Ok(Self { file, seed_nodes, site, links })
     }
 
@@ -91,6 +94,12 @@ impl ClusterFile {
     pub fn to_text(&self) -> String {
         let line = |secret: &Secret| format!("- \"{}\"\n", secret::encode(secret.bytes()));
         let secrets: String = self.secrets.iter().map(line).collect();
+        let mut authorities: String = self.authorities.iter().map(line).collect();
+        if !authorities.is_empty() {
+            let heading =
+                "# The keys of the CAs that clients trust. The first one signs.\nauthorities:\n";
+            authorities.insert_str(0, heading);
+        }
         format!(
             "\
 # The secret of a KVS cluster. Anyone who has this file can read and write all data of the cluster.
@@ -103,7 +112,7 @@ secrets:
 signing_key:
   id: \"{id}\"
   seed: \"{seed}\"
-",
+{authorities}",
             cluster = self.cluster,
             id = self.signing_key.id(),
             seed = secret::encode(self.signing_key.seed()),
@@ -119,17 +128,17 @@ fn check_format(format: &Value) -> Result<(), ParseError> {
     }
 }
 
-fn read_secrets(list: Value) -> Result<Vec<Secret>, ParseError> {
+fn read_secrets(field: &str, entry: &str, list: Value) -> Result<Vec<Secret>, ParseError> {
     let Value::Array(list) = list else {
-        return Err(wrong("secrets", "must be a list, one secret a line after a dash"));
+        return Err(wrong(field, "must be a list, one secret a line after a dash"));
     };
     if !(1..=MAX_SECRETS).contains(&list.len()) {
         let reason = format!("has {} entries; 1 to {MAX_SECRETS} are allowed", list.len());
-        return Err(wrong("secrets", &reason));
+        return Err(wrong(field, &reason));
     }
     let mut secrets = Vec::new();
     for (at, value) in list.into_iter().enumerate() {
-        let name = format!("secret {}", at + 1);
+        let name = format!("{entry} {}", at + 1);
         let secret = Secret::new(read_bytes(&name, &value)?);
         if secrets.contains(&secret) {
             return Err(wrong(&name, "is a duplicate"));

@@ -124,6 +124,7 @@ error_codes! {
     SessionBehind = "session-behind", 503, "Behind this session";
     Stopping = "stopping", 503, "Stopping";
     Syncing = "syncing", 503, "Not caught up";
+    TlsRequired = "tls-required", 503, "TLS required";
     TooFewNodes = "too-few-nodes", 503, "Too few nodes";
     TooFewSites = "too-few-sites", 503, "Too few sites";
     TooManyStreams = "too-many-streams", 503, "Too many streams";

@@ -80,6 +80,7 @@ codes! {
     EdgeTokenExpiring = "edge-token-expiring", Warning, Nothing;
     CredentialExpiring = "credential-expiring", Warning, Nothing;
     EnrolmentExpiring = "enrolment-expiring", Note, Nothing;
+    PlainHttp = "plain-http", Warning, Nothing;
     IssuerUnreachable = "issuer-unreachable", Warning, Nothing;
     LoadFailed = "load-failed", Warning, Nothing;
     RestartNeeded = "restart-needed", Note, Nothing;
