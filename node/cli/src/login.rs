@@ -1,7 +1,6 @@
 //! `kvs login` and `kvs logout`.
 
 mod github;
-mod prompt;
 mod provider;
 
 use std::net::IpAddr;
@@ -19,7 +18,7 @@ use serde_json::Value;
 
 use crate::remote::saved::{self, SavedStore};
 use crate::remote::{self, Remote};
-use crate::{CommandResult, Failure, format, output};
+use crate::{CommandResult, Failure, format, output, terminal};
 
 /// How long to wait for a node, which may be waiting for an identity provider.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -258,7 +257,7 @@ fn is_exposed(url: &str) -> bool {
 }
 
 fn ask(question: &str) -> Result<String, Failure> {
-    prompt::ask_secret(question)?
+    terminal::ask_secret(question)?
         .ok_or_else(|| Failure::new("the input has ended; nothing was saved"))
 }
 

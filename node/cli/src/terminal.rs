@@ -1,10 +1,14 @@
 //! Questions and progress bars, for a person at a terminal.
 
+mod paste;
+
 use std::io::{self, IsTerminal as _, Write as _};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
+pub(crate) use self::paste::ask_secret;
+pub use self::paste::invitation_input;
 use crate::{CommandResult, Failure};
 
 pub(crate) fn can_ask() -> bool {

@@ -3,6 +3,7 @@
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::net::UnixListener;
+use std::process::Stdio;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use axum::Router;
@@ -17,7 +18,7 @@ use tokio::task::JoinSet;
 use uuid::Uuid;
 
 use super::accounts::pem;
-use crate::support::{Machine, NO_AUTH, http, one_line, stderr, stdout, wait};
+use crate::support::{Machine, NO_AUTH, http, one_line, stderr, stdout, terminal, wait};
 
 /// Starts a node with authentication and without seeds, as the package does. Returns its URL.
 pub(crate) fn start(machine: &Machine, name: &str, settings: &str) -> String {
@@ -257,7 +258,15 @@ fn the_only_running_node_joins_and_a_new_one_only_if_none_runs() {
     one_line(&join(&second).code(1), ["several nodes", "two", "three"]);
     assert!(!second.path("config.yaml").exists());
 
-    join(&empty).success();
+    // This machine gets it on a terminal, with more on one line than a terminal edits.
+    let (mut keyboard, input) = terminal();
+    let mut pasted = empty.std(["cluster", "join", "-"]);
+    let mut pasted = pasted.stdin(input).stderr(Stdio::piped()).spawn().unwrap();
+    let mut messages = BufReader::new(pasted.stderr.take().unwrap());
+    messages.skip_until(b':').unwrap();
+    let long = invitation.replace("format:", &format!("format:{}", " ".repeat(5_000)));
+    write!(keyboard, "{long}\x04").unwrap();
+    assert!(pasted.wait().unwrap().success(), "{:?}", std::io::read_to_string(messages));
     assert!(empty.path("config.yaml").exists());
 }
 

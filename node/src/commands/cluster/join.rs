@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use kvs_cli::cluster::joining::{check_not_apart, print_joined, until_joined};
 use kvs_cli::config::{SettingFlags, sources};
-use kvs_cli::{CommandResult, Failure, output, question};
+use kvs_cli::{CommandResult, Failure, output, question, terminal};
 use kvs_client::{
     Client, ClusterFile, ClusterStatus,
     cluster_file::{Invitation, MAX_SIZE},
@@ -177,7 +177,7 @@ fn read(path: &Path) -> Result<Invitation, Failure> {
         return Ok(Invitation::load(path)?);
     }
     let mut text = String::new();
-    io::stdin().take(MAX_SIZE).read_to_string(&mut text)?;
+    terminal::invitation_input()?.take(MAX_SIZE).read_to_string(&mut text)?;
     Invitation::parse(&text).map_err(|error| {
         Failure::new(format!("the invitation on standard input is invalid: {error}"))
     })

@@ -1,6 +1,5 @@
 //! `kvs edge join` and `kvs edge leave`.
 
-use std::io;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -9,7 +8,7 @@ use futures_util::future::OptionFuture;
 use kvs_cli::cluster::joining::until_accounts_are_loaded;
 use kvs_cli::config::edit;
 use kvs_cli::remote::Remote;
-use kvs_cli::{CommandResult, Failure, format, output, question};
+use kvs_cli::{CommandResult, Failure, format, output, question, terminal};
 use kvs_client::{Client, ClientError, Convergence, ListOptions, PageOptions};
 use kvs_config::Settings;
 use kvs_edge::invitation::Invitation;
@@ -75,7 +74,7 @@ pub(super) struct Join {
 impl Join {
     pub(super) async fn run(self, environment: Environment) -> CommandResult {
         let invitation = if self.file == Path::new("-") {
-            read_invitation(io::stdin())
+            read_invitation(terminal::invitation_input()?)
                 .map_err(|error| format!("cannot use the invitation on standard input: {error}"))
         } else {
             load_invitation(&self.file)
