@@ -87,8 +87,9 @@ impl TlsFault {
         match self {
             Self::Certificate(CertificateFault::UnknownAuthority) => {
                 format!(
-                    "give the certificate of its authority in {setting}, or add the intermediate \
-                     certificates to the server's certificate file if that lacks them"
+                    "give the certificate of its authority in {setting} (on a node, `kvs ca` prints that \
+                     of the store), or add the intermediate certificates to the server's certificate \
+                     file if that lacks them"
                 )
             }
             Self::Certificate(CertificateFault::Authority) => {

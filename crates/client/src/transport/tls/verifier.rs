@@ -1,4 +1,5 @@
-//! Verifies the certificate of a server as rustls does, and also accepts a trusted authority's own certificate.
+//! Verifies the certificate of a server as rustls does. It also accepts a trusted authority's own certificate, and one from
+//! the authority of a store at any time.
 
 use std::sync::{Arc, OnceLock};
 
@@ -10,6 +11,7 @@ use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
 use super::{Trust, usage};
+use crate::STORE_CA_ORGANIZATION;
 use crate::transport::CertificateFault;
 
 #[derive(Debug)]
@@ -34,6 +36,25 @@ impl Verifier {
         is_among(&self.trust.authorities)
             || (self.trust.includes_system
                 && is_among(&rustls_native_certs::load_native_certs().certs))
+    }
+
+    /// Whether a certificate from the authority of a store has failed only because of the clock. An edge that boots in 1970
+    /// must still reach its hub. The period protects nothing there, since the key never leaves the memory of a node, and a
+    /// leak calls for a new authority.
+    fn is_only_mistimed(&self, certificate: &ParsedCertificate<'_>, error: &Error) -> bool {
+        let Error::InvalidCertificate(
+            CertificateError::NotValidYetContext { not_before: time, .. }
+            | CertificateError::ExpiredContext { not_after: time, .. },
+        ) = error
+        else {
+            return false;
+        };
+        let name = STORE_CA_ORGANIZATION.as_bytes();
+        let mut roots = self.roots.clone();
+        roots.roots.retain(|root| root.subject.windows(name.len()).any(|part| part == name));
+        let algorithms = self.provider.signature_verification_algorithms.all;
+        verify_server_cert_signed_by_trust_anchor(certificate, &roots, &[], *time, algorithms)
+            .is_ok()
     }
 
     fn system(&self) -> Option<&impl ServerCertVerifier> {
@@ -67,6 +88,7 @@ impl ServerCertVerifier for Verifier {
             algorithms,
         ) {
             Ok(()) => {}
+            Err(error) if self.is_only_mistimed(&parsed, &error) => {}
             // webpki checks the period before it finds this fault, and the usage only afterwards.
             Err(error)
                 if fault(&error) == Some(CertificateFault::Authority)
@@ -119,5 +141,44 @@ fn fault(error: &Error) -> Option<CertificateFault> {
     match error {
         Error::InvalidCertificate(error) => Some(error.into()),
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use rcgen::{
+        BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd,
+    };
+
+    use super::*;
+
+    /// Returns the certificate of an authority, and one from it for `db` in the year 2030.
+    fn chain(organization: &str) -> [CertificateDer<'static>; 2] {
+        let (mut params, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
+        params.distinguished_name.push(DnType::OrganizationName, organization);
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        let authority = params.self_signed(&key).unwrap();
+        let mut node = CertificateParams::new(["db".to_owned()]).unwrap();
+        (node.not_before, node.not_after) = (date_time_ymd(2030, 1, 1), date_time_ymd(2031, 1, 1));
+        let node = node.signed_by(&KeyPair::generate().unwrap(), &Issuer::new(params, key));
+        [authority.der().clone(), node.unwrap().der().clone()]
+    }
+
+    #[test]
+    fn only_the_trusted_authority_of_a_store_excuses_a_wrong_clock() {
+        let ([own_ca, own], [other_ca, other]) = (chain(STORE_CA_ORGANIZATION), chain("Other"));
+        let [_, of_other_store] = chain(STORE_CA_ORGANIZATION);
+        let verifier = Trust::only([own_ca, other_ca]).verifier();
+        for seconds in [0, 4_000_000_000] {
+            let now = UnixTime::since_unix_epoch(Duration::from_secs(seconds));
+            let accepts = |certificate: &CertificateDer<'_>, name: &str| {
+                let name = ServerName::try_from(name).unwrap();
+                verifier.verify_server_cert(certificate, &[], &name, &[], now).is_ok()
+            };
+            assert!(accepts(&own, "db") && !accepts(&own, "db2"));
+            assert!(!accepts(&other, "db") && !accepts(&of_other_store, "db"));
+        }
     }
 }
