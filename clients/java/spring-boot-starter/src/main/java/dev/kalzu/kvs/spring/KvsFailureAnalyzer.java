@@ -28,7 +28,8 @@ final class KvsFailureAnalyzer implements FailureAnalyzer, Ordered {
             return "Correct the configuration. With kvs.cache-file, an application that has run before starts with the values that it last accepted.";
         }
         if (cause instanceof UnavailableException) {
-            return "Check the addresses in KVS_SERVER or kvs.server. With kvs.cache-file, an application that has run before starts during an outage.";
+            return "Check the addresses in KVS_SERVER or kvs.server, and the CA in KVS_CA or kvs.ca. "
+                    + "With kvs.cache-file, an application that has run before starts during an outage.";
         }
         return "Check KVS_SERVER or kvs.server, the token in KVS_TOKEN or kvs.token-file, and that its user may read the imported prefix.";
     }

@@ -77,6 +77,7 @@ final class KvsLocationResolver implements ConfigDataLocationResolver<KvsResourc
                 .ifPresent(builder::servers);
         // Spring also maps the variable to this property, but KVS_TOKEN takes precedence over the variable.
         text(binder, "kvs.token-file").filter(file -> !file.equals(System.getenv("KVS_TOKEN_FILE"))).map(Path::of).ifPresent(builder::tokenFile);
+        text(binder, "kvs.ca").map(Path::of).ifPresent(builder::ca);
         return builder.build();
     }
 

@@ -68,6 +68,11 @@ class StartTest {
     }
 
     @Test
+    void aPropertyNamesTheCertificateAuthority(@TempDir Path folder) {
+        fail("cannot read the certificate authority from " + folder.resolve("ca.crt"), "kvs:app", "kvs.ca=" + folder.resolve("ca.crt"));
+    }
+
+    @Test
     void anInvalidValueFailsTheStartWithoutBeingShown() {
         var trace = new StringWriter();
         fail("field \"shop.cart-limit\": cannot be converted to int", "kvs:app", "app/shop/cart-limit=" + SECRET).printStackTrace(new PrintWriter(trace));
