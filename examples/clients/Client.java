@@ -1,4 +1,5 @@
-// KVS with the classes of Java 25 or newer. Set KVS_SERVER, such as http://127.0.0.1:8080, and KVS_TOKEN.
+// KVS with the classes of Java 25 or newer. Set KVS_SERVER, such as https://10.0.0.1:8080, KVS_TOKEN, and KVS_CA to a file
+// with the output of `kvs ca`. For http://127.0.0.1:8080, omit KVS_CA.
 // Run it with: java Client.java
 import module java.net.http;
 import java.net.http.HttpRequest.BodyPublishers;
@@ -6,8 +7,27 @@ import java.net.http.HttpResponse.BodyHandler;
 import java.net.http.HttpResponse.BodyHandlers;
 
 final String SERVER = System.getenv("KVS_SERVER");
-final HttpClient HTTP = HttpClient.newHttpClient();
+final HttpClient HTTP = HttpClient.newBuilder().sslContext(trusting(System.getenv("KVS_CA"))).build();
 final String TOKEN = System.getenv("KVS_TOKEN");
+
+SSLContext trusting(String file) {
+    try {
+        if (file == null) return SSLContext.getDefault();
+        var store = KeyStore.getInstance("JKS");
+        store.load(null, null);
+        var pem = new ByteArrayInputStream(Files.readAllBytes(Path.of(file)));
+        for (var ca : CertificateFactory.getInstance("X.509").generateCertificates(pem)) {
+            store.setCertificateEntry("ca" + store.size(), ca);
+        }
+        var trust = TrustManagerFactory.getInstance("PKIX");
+        trust.init(store);
+        var context = SSLContext.getInstance("TLS");
+        context.init(null, trust.getTrustManagers(), null);
+        return context;
+    } catch (GeneralSecurityException | IOException error) {
+        throw new IllegalArgumentException("cannot use the CA in " + file, error);
+    }
+}
 
 <T> HttpResponse<T> call(String method, String path, String body, BodyHandler<T> as, String... headers)
         throws IOException, InterruptedException {

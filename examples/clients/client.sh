@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# KVS with curl. Set KVS_SERVER, such as http://127.0.0.1:8080, and KVS_TOKEN.
+# KVS with curl. Set KVS_SERVER, such as https://10.0.0.1:8080, KVS_TOKEN, and KVS_CA to a file with the output of `kvs ca`.
+# For http://127.0.0.1:8080, omit KVS_CA.
 set -euo pipefail
 
-call() { curl -sS --fail-with-body -H "Authorization: Bearer $KVS_TOKEN" "$@"; }
+call() { curl -sS --fail-with-body ${KVS_CA:+--cacert "$KVS_CA"} -H "Authorization: Bearer $KVS_TOKEN" "$@"; }
 
 # Prints each change below a prefix. After a break it goes on where it was.
 watch() {
