@@ -25,6 +25,15 @@ class Authority:
         extensions = f"-addext basicConstraints=CA:FALSE -addext subjectAltName=IP:{HOST}"
         return self.create(name, f"-subj /CN={name} -CA ca.crt -CAkey ca.key {extensions}")
 
+    def as_public(self, language: str) -> dict[str, str]:
+        """Returns the variables that make this an authority of the system for a library."""
+        if language != "java":
+            return {"NODE_EXTRA_CA_CERTS" if language == "typescript" else "SSL_CERT_FILE": str(self.file)}
+        store = self.folder / "public.jks"
+        command = "keytool -importcert -noprompt -storetype JKS -storepass secret -file ca.crt -keystore"
+        subprocess.run([*command.split(), store], cwd=self.folder, check=True)
+        return {"JAVA_TOOL_OPTIONS": f"-Djavax.net.ssl.trustStore={store}"}
+
     def create(self, name: str, options: str) -> str:
         command = f"openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes {options}"
         files = ["-keyout", f"{name}.key", "-out", f"{name}.crt"]

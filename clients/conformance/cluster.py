@@ -135,5 +135,11 @@ class Cluster:
     def delete(self, key):
         self.write("DELETE", f"/kv/{key}")
 
+    def ca(self) -> str:
+        """The certificate of the store's own authority, in PEM."""
+        status, pem = self.nodes[0].request("GET", "/ca.crt")
+        assert status == 200, pem
+        return pem
+
     def new_token(self, **fields):
         return self.write("POST", "/api/tokens", json.dumps({"user": "app", "ttl": "1d"} | fields))

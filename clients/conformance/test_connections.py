@@ -1,15 +1,18 @@
 """Names, proxies and certificates on the way to a node."""
 
 import contextlib
+import socket
 import ssl
 import subprocess
+from collections.abc import Callable
 from functools import partial
+from pathlib import Path
 
 import pytest
 
 from certificates import Authority
 from cluster import HOST, PORTS, Cluster, eventually
-from library import complete_only, fails, fails_at_timeout
+from library import Library, complete_only, fails, fails_at_timeout
 from names import NameServers
 from proxy import Proxy
 
@@ -36,6 +39,19 @@ def test_a_slow_lookup_does_not_prevent_a_connection(connect, cluster, names, ke
     writer.receive()
     follower.receive()
     eventually(follower.values, {"a": 1, "b": 2})
+
+
+def test_the_authority_of_the_store_vouches_for_any_name_of_a_node(
+    connect: Callable[..., Library], cluster: Cluster, names: NameServers, key: str, tmp_path: Path
+) -> None:
+    variables = {"secret_dir": tmp_path, "secret_token": cluster.token, "secret_ca": cluster.ca()}
+    client = connect(token="", wrapper=names.wrapper(), **variables)
+    # Python's own defaults are stricter than the library's.
+    strict = ssl.create_default_context(cadata=cluster.ca())
+    for host in "db", "db.shop.svc", HOST:
+        (tmp_path / "url").write_text(f"https://{host}:{cluster.nodes[0].port}")
+        client.reach(key)
+        strict.wrap_socket(socket.create_connection((HOST, cluster.nodes[0].port)), server_hostname=host).close()
 
 
 def test_no_proxy_excepts_names(connect, cluster, proxy, names, key):

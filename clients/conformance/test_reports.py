@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from cluster import HOST, PORTS, SECOND_HOST, Cluster
-from library import Library, complete_only, fails_at_timeout
+from cluster import HOST, PORTS, SECOND_HOST, Cluster, eventually
+from library import Library, complete_only, fails, fails_at_timeout
 from names import NameServers
 from proxy import Proxy, respond
 
@@ -38,6 +38,27 @@ def test_a_web_page_is_no_value_and_is_not_quoted(connect: Connect, proxy: Proxy
     proxy.faults = [respond(status, content_type="text/html; charset=utf-8")] * 1000
     for text in errors(connect(proxy, timeout=3), key):
         assert "<h1>" not in text
+
+
+def test_a_refusal_of_plain_http_is_reported_and_costs_no_values(
+    log: Callable[[], str], connect: Connect, cluster: Cluster, proxy: Proxy, key: str, tmp_path: Path
+) -> None:
+    cluster.put(f"{key}/a", 1)
+    client, cache = connect(proxy), str(tmp_path / "cache.json")
+    client.live(key, cache=cache)
+    # A node refuses only other machines. It has restarted to do so, which is the first error of the outage.
+    proxy.faults = [respond(502), respond(502), *[respond(503, "tls-required", "use https")] * 1000]
+    proxy.disconnect()
+    eventually(lambda: log().count("use https"), 1)
+    assert client.values() == {"a": 1}
+    client.close()
+    client.live(key, cache=cache)
+    assert client.values() == {"a": 1}
+    if client.is_complete:
+        # Each further attempt would send the token in clear again.
+        with fails(r"^Other \[tls-required].*use https"):
+            client.put(key, value=1, if_absent=True)
+        assert proxy.count("PUT") == 1
 
 
 @complete_only

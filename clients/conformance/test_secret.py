@@ -11,6 +11,10 @@ import pytest
 from certificates import Authority
 from cluster import HOST, PORTS, Cluster, eventually
 from library import Library, complete_only, fails
+from proxy import Proxy
+from roll_calls import RollCalls
+
+Connect = Callable[..., Library]
 
 WITHHELD = r"^Unauthenticated \[credentials-missing].*token was not sent.*KVS_TOKEN_FILE"
 
@@ -97,6 +101,18 @@ def test_a_new_address_gets_the_next_request_and_the_session(connect, cluster, p
     eventually(client.values, {"a": 3})
 
 
+def test_an_open_stream_takes_no_new_token_to_its_old_address(
+    connect: Connect, cluster: Cluster, proxies: list[Proxy], key: str, tmp_path: Path
+) -> None:
+    old, new = proxies
+    connect(token="", secret_dir=mount(tmp_path, url=old.url, token=cluster.token)).live(key)
+    token = cluster.new_token()["token"]
+    mount(tmp_path, url=new.url, token=token)
+    RollCalls(old, key).start()
+    eventually(lambda: len(old.answers + new.answers), 1)
+    assert not any(token in headers["authorization"] for _, headers in old.answers)
+
+
 def test_files_that_appear_later_are_used(log, connect, secure, authority, key, tmp_path):
     client = connect(*secure.nodes, token="", secret_dir=mount(tmp_path))
     client.check_distrust(key)
@@ -133,6 +149,34 @@ def test_the_token_of_the_secret_goes_only_to_the_address_that_it_came_with(conn
         {"in_code": own.url, "secret_dir": only_token},
     ]:
         connect(token="", **settings).reach(key)
+
+
+def test_a_named_address_follows_the_secret_to_tls(
+    connect: Connect, cluster: Cluster, other_authority: Authority, key: str, tmp_path: Path
+) -> None:
+    plain = cluster.nodes[0].url
+    secured = plain.replace("http:", "https:")
+    folder = mount(tmp_path, url=plain, token=cluster.token)
+    clients = [connect(token="", server=plain, secret_dir=folder), connect(in_code=plain, secret_dir=folder)]
+    # The node accepts plain HTTP from this machine, so only a wrong authority shows that a client uses TLS.
+    mount(folder, url=secured, token=cluster.token, ca=other_authority.pem)
+    for client in clients:
+        client.check_distrust(key)
+    mount(folder, url=secured, token=cluster.token, ca=cluster.ca())
+    for client in clients:
+        client.reach(key)
+    # A program may also turn to TLS before its Secret does.
+    mount(folder, url=plain, token=cluster.token, ca=cluster.ca())
+    connect(token="", server=secured, secret_dir=folder).reach(key)
+
+
+def test_a_named_server_may_have_a_public_certificate(
+    connect: Connect, language: str, secure: Cluster, authority: Authority, cluster: Cluster, key: str, tmp_path: Path
+) -> None:
+    folder = mount(tmp_path / "secret", url=secure.nodes[0].url, token=secure.token, ca=cluster.ca())
+    settings = {"token": "", "secret_dir": folder, "environment": authority.as_public(language)}
+    connect(*secure.nodes, **settings).reach(key)
+    connect(**settings).check_distrust(key)
 
 
 def test_damaged_files_keep_the_last_settings(log, connect, secure, authority, other_authority, key, tmp_path):
@@ -180,7 +224,7 @@ def test_named_certificates_are_read_again(log, connect, secure, authority, othe
 
 @pytest.mark.parametrize("form", [[], ["-traditional"]], ids=["PKCS8", "PKCS1"])
 def test_an_encrypted_key_is_explained(
-    connect: Callable[..., Library], secure: Cluster, authority: Authority, tmp_path: Path, form: list[str]
+    connect: Connect, secure: Cluster, authority: Authority, tmp_path: Path, form: list[str]
 ) -> None:
     file = tmp_path / "client.pem"
     command = ["openssl", "genrsa", "-aes128", "-passout", "pass:secret", *form]

@@ -90,7 +90,18 @@ func parseServers(text string) ([]string, error) {
 }
 
 func parseAuthorities(text string) (*x509.CertPool, error) {
-	pool := x509.NewCertPool()
+	return addAuthorities(x509.NewCertPool(), text)
+}
+
+func parseAuthoritiesBesideSystem(text string) (*x509.CertPool, error) {
+	system, err := x509.SystemCertPool()
+	if err != nil {
+		return parseAuthorities(text)
+	}
+	return addAuthorities(system, text)
+}
+
+func addAuthorities(pool *x509.CertPool, text string) (*x509.CertPool, error) {
 	if isCutShort(text) || !pool.AppendCertsFromPEM([]byte(text)) {
 		return nil, errors.New("has no certificate in PEM, or a damaged one")
 	}

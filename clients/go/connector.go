@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 )
 
+const defaultServer = "http://127.0.0.1:8080"
+
 // connection has what requests are sent with. It is replaced as a whole when a file changes.
 type connection struct {
 	urls  []string
@@ -24,9 +26,17 @@ type connection struct {
 	http       *pool
 }
 
-// withholdsToken reports whether there is a token that is not for this node.
+// withholdsToken reports whether there is a token that is not for this node. The scheme does not count, since a node gets plain HTTP
+// only if the Secret allows that.
 func (c *connection) withholdsToken(node int) bool {
-	return c.token != "" && c.recipients != nil && !slices.Contains(c.recipients, c.url(node))
+	isSame := func(recipient string) bool { return withTLS(recipient) == withTLS(c.url(node)) }
+	return c.token != "" && c.recipients != nil && !slices.ContainsFunc(c.recipients, isSame)
+}
+
+// withTLS returns the address with the scheme https.
+func withTLS(url string) string {
+	_, rest, _ := strings.Cut(url, "://")
+	return "https://" + rest
 }
 
 // url tolerates that the list has become shorter since the caller chose the node.
@@ -36,26 +46,30 @@ func (c *connection) url(node int) string { return c.urls[node%len(c.urls)] }
 type connector struct {
 	current atomic.Pointer[connection]
 
-	mu         sync.Mutex
-	servers    setting[[]string]
-	token      setting[string]
-	recipients setting[[]string]
-	ca         setting[*x509.CertPool]
-	cert       setting[[]tls.Certificate]
+	// The servers that the program or KVS_SERVER names, or nil.
+	named []string
+	// Whether the token is that of the Secret, although the servers are named.
+	limitsToken bool
+
+	mu sync.Mutex
+	// The addresses that the Secret came with: its own, or else those in KVS_SERVER, or else nil.
+	addresses setting[[]string]
+	token     setting[string]
+	ca        setting[*x509.CertPool]
+	cert      setting[[]tls.Certificate]
 }
 
 func newConnector(config Config) (*connector, error) {
 	c := &connector{
-		servers:    setting[[]string]{name: "address", parse: parseServers},
-		token:      setting[string]{name: "token", parse: parseToken},
-		recipients: setting[[]string]{name: "address", parse: parseServers},
-		ca:         setting[*x509.CertPool]{name: "certificate authority", parse: parseAuthorities},
-		cert:       setting[[]tls.Certificate]{name: "client certificate", parse: parseCertificate},
+		addresses: setting[[]string]{name: "address", parse: parseServers},
+		token:     setting[string]{name: "token", parse: parseToken},
+		ca:        setting[*x509.CertPool]{name: "certificate authority", parse: parseAuthorities},
+		cert:      setting[[]tls.Certificate]{name: "client certificate", parse: parseCertificate},
 	}
 	secret, cert := findSecret(), cmp.Or(config.Cert, os.Getenv("KVS_CERT"))
 	err := cmp.Or(
 		c.openServers(config, secret),
-		c.ca.open(cmp.Or(config.CA, os.Getenv("KVS_CA")), secret, "ca.crt"),
+		c.openAuthorities(config, secret),
 		c.cert.open(cert, nil, ""),
 		c.openToken(config, secret, cert != ""),
 	)
@@ -67,11 +81,27 @@ func newConnector(config Config) (*connector, error) {
 }
 
 func (c *connector) openServers(config Config, secret *secret) (err error) {
-	list := cmp.Or(strings.Join(config.Servers, ","), os.Getenv("KVS_SERVER"))
-	if c.servers.value, err = baseURLs(cmp.Or(list, "127.0.0.1")); list != "" {
-		return err
+	variable := os.Getenv("KVS_SERVER")
+	if list := cmp.Or(strings.Join(config.Servers, ","), variable); list != "" {
+		if c.named, err = baseURLs(list); err != nil {
+			return err
+		}
 	}
-	return c.servers.open("", secret, "url")
+	if variable != "" {
+		// An invalid list has no addresses.
+		urls, _ := baseURLs(variable)
+		c.addresses.value = append([]string{}, urls...)
+	}
+	return c.addresses.open("", secret, "url")
+}
+
+func (c *connector) openAuthorities(config Config, secret *secret) error {
+	file := cmp.Or(config.CA, os.Getenv("KVS_CA"))
+	// A server that is named apart from the Secret may have a public certificate.
+	if file == "" && c.named != nil {
+		c.ca.parse = parseAuthoritiesBesideSystem
+	}
+	return c.ca.open(file, secret, "ca.crt")
 }
 
 func (c *connector) openToken(config Config, secret *secret, hasCert bool) error {
@@ -88,38 +118,48 @@ func (c *connector) openToken(config Config, secret *secret, hasCert bool) error
 	if hasCert || file != "" {
 		return c.token.open(file, nil, "")
 	}
-	return cmp.Or(c.token.open("", secret, "token"), c.openRecipients(config, secret))
+	c.limitsToken = c.named != nil
+	return c.token.open("", secret, "token")
 }
 
-// openRecipients limits the token of the Secret to the addresses in the Secret, or else to those in KVS_SERVER.
-func (c *connector) openRecipients(config Config, secret *secret) error {
-	if list := os.Getenv("KVS_SERVER"); list != "" {
-		// An invalid list has no addresses.
-		urls, _ := baseURLs(list)
-		c.recipients.value = append([]string{}, urls...)
-	} else if strings.Join(config.Servers, ",") == "" {
-		return nil
+// urls returns the servers to use. A named one gets TLS if the Secret has it so, which keeps the token from going out in clear.
+func (c *connector) urls() []string {
+	if c.named == nil && c.addresses.value == nil {
+		return []string{defaultServer}
+	} else if c.named == nil {
+		return c.addresses.value
 	}
-	return c.recipients.open("", secret, "url")
+	urls := slices.Clone(c.named)
+	for i, url := range urls {
+		if slices.Contains(c.addresses.value, withTLS(url)) {
+			urls[i] = withTLS(url)
+		}
+	}
+	return urls
 }
 
-// reload reads all files again, and reports whether the addresses have changed.
+// reload reads all files again, and reports whether the servers have changed.
 func (c *connector) reload(log *slog.Logger) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	// The address comes first: if the Secret changes in between, a new address still gets its authority and token.
-	hasMoved, isNewCA, isNewCert := c.servers.reload(log), c.ca.reload(log), c.cert.reload(log)
-	isNewToken, hasNewRecipients, pool := c.token.reload(log), c.recipients.reload(log), c.current.Load().http
+	hasNewAddresses, isNewCA, isNewCert := c.addresses.reload(log), c.ca.reload(log), c.cert.reload(log)
+	isNewToken, last := c.token.reload(log), c.current.Load()
+	hasMoved := hasNewAddresses && !slices.Equal(c.urls(), last.urls)
 	if hasMoved || isNewCA || isNewCert {
 		c.publish(newPool(c.ca.value, c.cert.value))
 		// Requests and streams that are under way keep their connections.
-		pool.CloseIdleConnections()
-	} else if isNewToken || hasNewRecipients {
-		c.publish(pool)
+		last.http.CloseIdleConnections()
+	} else if isNewToken || hasNewAddresses {
+		c.publish(last.http)
 	}
 	return hasMoved
 }
 
 func (c *connector) publish(pool *pool) {
-	c.current.Store(&connection{c.servers.value, c.token.value, c.token.isFromVariable, c.recipients.value, pool})
+	next := &connection{urls: c.urls(), token: c.token.value, isTokenFromVariable: c.token.isFromVariable, http: pool}
+	if c.limitsToken {
+		next.recipients = c.addresses.value
+	}
+	c.current.Store(next)
 }

@@ -263,7 +263,7 @@ func kindOf(err error) string {
 			return kind.Error()
 		}
 	}
-	if remedyFor(err) == giveUp {
+	if remedyFor(err) == giveUp || needsTLSSettings(err) {
 		return fmt.Sprint(problemOf(err).Status, problemOf(err).Code())
 	}
 	return "outage"

@@ -21,10 +21,9 @@ const (
 )
 
 func remedyFor(err error) remedy {
-	_, isUntrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	problem := problemOf(err)
 	switch code, status := problem.Code(), problem.Status; {
-	case isUntrusted, status == http.StatusInternalServerError,
+	case needsTLSSettings(err), status == http.StatusInternalServerError,
 		code == "session-invalid", code == "read-only", code == "disk-full":
 		return otherNode
 	case status == http.StatusTooManyRequests, code == "contended":
@@ -33,6 +32,12 @@ func remedyFor(err error) remedy {
 		return anyNode
 	}
 	return giveUp
+}
+
+// needsTLSSettings reports whether the client does not trust the node, or the node refuses plain HTTP.
+func needsTLSSettings(err error) bool {
+	_, isUntrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	return isUntrusted || problemOf(err).Code() == "tls-required"
 }
 
 // isRefusal reports whether the error proves that the request was not executed. A 503 from a proxy does not.

@@ -5,7 +5,7 @@ import { type InvalidConfigError, KvsError, UnavailableError } from "./errors.js
 import { Lapse } from "./lapses.js";
 import { Removals } from "./removals.js";
 import { barePrefix, keyPath } from "./request.js";
-import { isMisrouted, remedyFor } from "./retry.js";
+import { isMisrouted, needsTlsSettings, remedyFor } from "./retry.js";
 import type { Condition } from "./rollcall.js";
 import type { Update } from "./stream.js";
 import { atMost, link, paced } from "./time.js";
@@ -231,6 +231,6 @@ export class Follower {
 
 /** The errors of one outage vary, but are logged as one. */
 function kindOfError(error: KvsError): string {
-  if (remedyFor(error) === "give-up") return error.code;
+  if (remedyFor(error) === "give-up" || needsTlsSettings(error)) return error.code;
   return error instanceof Lapse ? error.kind : "outage";
 }

@@ -5,7 +5,7 @@ import { hostname } from "node:os";
 import { dirname } from "node:path";
 import { env } from "node:process";
 import { setImmediate } from "node:timers/promises";
-import { createSecureContext } from "node:tls";
+import { createSecureContext, getCACertificates } from "node:tls";
 import { KvsError } from "./errors.js";
 import { Pool } from "./node/pool.js";
 import { Proxies } from "./node/proxies.js";
@@ -23,34 +23,38 @@ export async function sha256(text: string): Promise<string | undefined> {
 export function platform(settings: Settings): Platform {
   const [secret, certFile] = [findSecret(), settings.cert || env.KVS_CERT || undefined];
   const list = settings.servers?.length ? settings.servers : env.KVS_SERVER;
+  const [named, caFile] = [list ? baseUrls(list) : undefined, settings.ca || env.KVS_CA];
   const given =
     settings.token || settings.tokenFile ? settings : { token: env.KVS_TOKEN, tokenFile: env.KVS_TOKEN_FILE };
   const tokenOrigin = given.tokenFile || (certFile ? undefined : secret("token"));
-  const servers = new Setting("address", parseServers, list ? undefined : secret("url"));
-  const ca = new Setting("certificate authority", parseAuthorities, settings.ca || env.KVS_CA || secret("ca.crt"));
+  // The addresses that the Secret came with: its own, or else those in KVS_SERVER.
+  const addresses = new Setting("address", parseServers, secret("url"));
+  if (env.KVS_SERVER) addresses.value ??= validUrls(env.KVS_SERVER);
+  const ca = new Setting("certificate authority", parseAuthorities, caFile || secret("ca.crt"));
   const cert = new Setting("client certificate", parseCertificate, certFile);
   const token = new Setting("token", checkedToken, given.token ? undefined : tokenOrigin);
-  // The token of the Secret is for the addresses in the Secret, or else for those in KVS_SERVER.
-  const isLimited = list && !given.token && !given.tokenFile && !certFile;
-  const recipients = new Setting("address", parseServers, isLimited ? secret("url") : undefined);
-  if (isLimited && env.KVS_SERVER) recipients.value ??= validUrls(env.KVS_SERVER);
+  const limitsToken = !!named && !given.token && !given.tokenFile && !certFile;
+  // A server that is named apart from the Secret may have a public certificate.
+  const trusted = () => (ca.value && named && !caFile ? [ca.value, ...getCACertificates()] : ca.value);
   const [proxies, resolver] = [new Proxies(env), new Resolver()];
-  const newPool = () => new Pool({ ca: ca.value, cert: cert.value, key: cert.value }, proxies, resolver);
+  const newPool = () => new Pool({ ca: trusted(), cert: cert.value, key: cert.value }, proxies, resolver);
   let pool = newPool();
   return {
+    // A named server gets TLS if the Secret has it so, which keeps the token from going out in clear.
     get servers() {
-      return list || servers.value;
+      return named?.map((url) => (addresses.value?.includes(withTls(url)) ? withTls(url) : url)) ?? addresses.value;
     },
     token: given.token || (() => token.value ?? ""),
     get isTokenFromVariable() {
       return token.isFromVariable;
     },
-    withholdsToken: (url) => !!token.value && recipients.value?.includes(url) === false,
+    // The scheme does not count, since a node gets plain HTTP only if the Secret allows that.
+    withholdsToken: (url) =>
+      limitsToken && !!token.value && addresses.value?.map(withTls).includes(withTls(url)) === false,
     reload(warn) {
       // The address comes first: if the Secret changes in between, a new address still gets its authority and token.
-      const changes = [servers, ca, cert].map((setting) => setting.reload(warn));
+      const changes = [addresses, ca, cert].map((setting) => setting.reload(warn));
       token.reload(warn);
-      recipients.reload(warn);
       if (!changes.includes(true)) return false;
       // Requests and streams that are under way keep their connections, and idle ones time out.
       pool = newPool();
@@ -65,6 +69,10 @@ export function platform(settings: Settings): Platform {
     save,
     version: async (file) => (await stat(file)).mtimeMs,
   };
+}
+
+function withTls(url: string): string {
+  return url.replace(/^http:/, "https:");
 }
 
 /** An invalid list has no addresses. */

@@ -14,9 +14,14 @@ export const unsent = new WeakSet<object>();
 export function remedyFor(error: KvsError): "give-up" | "wait" | "any-node" | "other-node" {
   const { code, status } = error;
   if (status === 500 || ["session-invalid", "read-only", "disk-full"].includes(code)) return "other-node";
-  if (/CERT|UNABLE_TO_VERIFY/.test(reason(error))) return "other-node";
+  if (needsTlsSettings(error)) return "other-node";
   if (status === 429 || code === "contended") return "wait";
   return !status || status > 501 || ["too-slow", "body-broke-off"].includes(code) ? "any-node" : "give-up";
+}
+
+/** Whether a certificate is not trusted, or the node refuses plain HTTP. */
+export function needsTlsSettings(error: KvsError): boolean {
+  return error.code === "tls-required" || /CERT|UNABLE_TO_VERIFY/.test(reason(error));
 }
 
 /** Whether the error proves that the request was not executed. A 503 from a proxy does not. */

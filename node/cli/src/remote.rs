@@ -260,12 +260,11 @@ impl Remote {
             return Ok(vec![Address::Socket(data_dir.join(SOCKET))]);
         }
         if let Some(servers) = self.server(environment) {
-            let home = environment.home.as_deref();
             // The path of a socket may have commas.
             if servers.starts_with(UNIX) {
-                return Ok(vec![Address::parse(servers, home)?]);
+                return Ok(vec![Address::parse(servers, environment.home.as_deref())?]);
             }
-            return servers.split(',').map(|server| Address::parse(server.trim(), home)).collect();
+            return self.named_addresses(servers, environment);
         }
         if let Some(addresses) = self.secret_addresses(environment)? {
             return Ok(addresses);

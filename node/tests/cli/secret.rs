@@ -72,8 +72,13 @@ fn commands_that_run_for_long_follow_the_mounted_secret() {
     assert_eq!(user(&mut setup.kvs(&setup.pod, ["token", "whoami"])), "app");
     let mut env = setup.follow(&setup.pod, ["env", "app", "--", "sh", "-c", SHOW]);
     let mut watch = setup.follow(&setup.pod, ["watch", "app", "--values", "--after", "start"]);
+    // This address has to follow the Secret to TLS, or it would lose the token.
+    let plain = setup.url("http");
+    let mut named =
+        setup.follow(&setup.pod, ["env", "--server", &plain, "app", "--", "sh", "-c", SHOW]);
     let mut expect = |value: &str| {
         assert_eq!(env.line(), value);
+        assert_eq!(named.line(), value);
         assert!(watch.line().ends_with(&format!("app/value  {value}")));
     };
     expect("1");

@@ -15,7 +15,7 @@ from ._io import ClosedError, Io
 from ._orders import Orders
 from ._pace import paced
 from ._position import Position
-from ._retry import Remedy, is_misrouted, remedy_for
+from ._retry import Remedy, is_misrouted, needs_settings, remedy_for
 from ._roll_call import Respondent
 from ._stream import CUT_OFF, CaughtUp, Repeated, Reset, Settled, Stream, Update
 from ._transport import FIRST_PATIENCE, Transport
@@ -338,7 +338,7 @@ class Follower:
     def _fail(self, error: KvsError) -> None:
         self._stream.leave(error)
         is_refusal = remedy_for(error) == Remedy.GIVE_UP
-        if is_refusal:
+        if is_refusal or needs_settings(error):
             self.copy.report(error, error.code or str(error.status))
         else:
             self.copy.report(error, "" if error.status else error.code)

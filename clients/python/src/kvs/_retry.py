@@ -18,7 +18,7 @@ class Remedy(Enum):
 
 
 def remedy_for(error: KvsError) -> Remedy:
-    if error.status == 500 or error.code in ("session-invalid", "read-only", "disk-full") or _is_lasting(error):
+    if error.status == 500 or error.code in ("session-invalid", "read-only", "disk-full") or needs_settings(error):
         return Remedy.OTHER_NODE
     if error.status == 429 or error.code == "contended":
         return Remedy.WAIT
@@ -51,5 +51,6 @@ def backoff(failures: int, servers: int, error: KvsError) -> float:
     return error.retry_after + paced(random.uniform(0.025, 0.05)) * (1 << min(failures // servers, 6))
 
 
-def _is_lasting(error: KvsError) -> bool:
-    return isinstance(error.__cause__, NetworkError) and error.__cause__.is_lasting
+def needs_settings(error: KvsError) -> bool:
+    """Whether only other settings can help, as when a certificate is not trusted, or a node refuses plain HTTP."""
+    return error.code == "tls-required" or (isinstance(error.__cause__, NetworkError) and error.__cause__.is_lasting)

@@ -85,8 +85,9 @@ class Respondent:
         request = Request("POST", "/api/instances", headers={"content-type": JSON}, body=content, effect=Effect.ONCE)
         # A lost answer is no fault of the application.
         with suppress(Exception):
-            # The token may have been renewed since the stream began.
+            # The token may have been renewed since the stream began, and is then not for an address that was replaced.
             self._transport.reload()
+            url = url if url in self._transport.urls else self._transport.url(self._transport.node)
             await self._transport.send(url, request, (), exchange)
 
 

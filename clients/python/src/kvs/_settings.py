@@ -40,17 +40,18 @@ class Connector:
 
     def __init__(self, servers: Servers, settings: Settings) -> None:
         secret, cert = Secret(), settings.get("cert") or os.getenv("KVS_CERT")
-        self._servers, self._token = Setting("address", _parse_servers), Setting("token", _parse_token)
-        # The addresses that the token of the Secret came with. There is no value if every server gets the token.
-        self._recipients = Setting("address", _parse_servers)
-        self._ca = Setting("certificate authority", _parse_authorities)
+        ca, servers = settings.get("ca") or os.getenv("KVS_CA"), servers or os.getenv("KVS_SERVER")
+        self._named = base_urls(servers) if servers else []
+        # The addresses that the Secret came with: its own, or else those in KVS_SERVER.
+        self._addresses, self._token = Setting("address", _parse_servers), Setting("token", _parse_token)
+        # A server that is named apart from the Secret may have a public certificate.
+        parse_authorities = _parse_authorities_beside_system if self._named and not ca else _parse_authorities
+        self._ca = Setting("certificate authority", parse_authorities)
         self._cert = Setting("client certificate", _parse_certificate)
-        if servers := servers or os.getenv("KVS_SERVER"):
-            self._servers.value = base_urls(servers)
-        else:
-            self._servers.open(None, secret, "url")
-        self._open_token(settings, None if cert else secret, are_servers_named=bool(servers))
-        self._ca.open(settings.get("ca") or os.getenv("KVS_CA"), secret, "ca.crt")
+        self._open_addresses(secret)
+        self._limits_token = False
+        self._open_token(settings, None if cert else secret)
+        self._ca.open(ca, secret, "ca.crt")
         self._cert.open(cert)
         self.tls: ssl.SSLContext | None = None
         try:
@@ -60,7 +61,10 @@ class Connector:
 
     @property
     def urls(self) -> list[str]:
-        return self._servers.value or ["http://127.0.0.1:8080"]
+        """A named server gets TLS if the Secret has it so, which keeps the token from going out in clear."""
+        addresses = self._addresses.value or []
+        named = [_with_tls(url) if _with_tls(url) in addresses else url for url in self._named]
+        return named or addresses or ["http://127.0.0.1:8080"]
 
     @property
     def token(self) -> str | None:
@@ -71,15 +75,18 @@ class Connector:
         return self._token.is_from_variable
 
     def withholds_token(self, url: str) -> bool:
-        """Whether there is a token that is not for the node with this base URL."""
-        recipients = self._recipients.value
-        return bool(self.token) and recipients is not None and url not in recipients
+        """Whether there is a token that is not for the node with this base URL.
+
+        The scheme does not count, since a node gets plain HTTP only if the Secret allows that.
+        """
+        recipients = self._addresses.value if self._limits_token else None
+        return bool(self.token) and recipients is not None and _with_tls(url) not in map(_with_tls, recipients)
 
     def reload(self) -> bool:
         """Reads all files again, and returns whether requests need new connections."""
         last = self.urls, self._applied
         # The address comes first: if the Secret changes in between, a new address still gets its authority and token.
-        for setting in self._servers, self._ca, self._cert, self._token, self._recipients:
+        for setting in self._addresses, self._ca, self._cert, self._token:
             setting.reload()
         if last != (self.urls, (self._ca.value, self._cert.value)):
             # A context takes a client certificate only from its file, so a new authority waits until that is valid.
@@ -87,28 +94,26 @@ class Connector:
                 self._apply_certificates()
         return last != (self.urls, self._applied)
 
-    def _open_token(self, settings: Settings, secret: Secret | None, *, are_servers_named: bool) -> None:
+    def _open_token(self, settings: Settings, secret: Secret | None) -> None:
         text, file = settings.get("token"), settings.get("token_file")
         if not text and not file:
             text, file = os.getenv("KVS_TOKEN"), os.getenv("KVS_TOKEN_FILE")
         if not text:
             self._token.open(file, secret, "token")
-            if secret and not file and are_servers_named:
-                self._open_recipients(secret)
+            self._limits_token = bool(secret and not file and self._named)
             return
         try:
             self._token.value = _parse_token(text.strip(), None)
         except ValueError as fault:
             raise KvsError(f"the token {fault}") from None
 
-    def _open_recipients(self, secret: Secret) -> None:
-        """Limits the token of the Secret to the addresses in the Secret, or else to those in KVS_SERVER."""
+    def _open_addresses(self, secret: Secret) -> None:
         if listed := os.getenv("KVS_SERVER"):
             try:
-                self._recipients.value = base_urls(listed)
+                self._addresses.value = base_urls(listed)
             except KvsError:
-                self._recipients.value = []
-        self._recipients.open(None, secret, "url")
+                self._addresses.value = []
+        self._addresses.open(None, secret, "url")
 
     def _apply_certificates(self) -> None:
         context = self._ca.value or self.tls
@@ -139,6 +144,10 @@ def _base_url(server: str) -> str:
     raise KvsError(f"{server!r} is not an address such as db1:8080 or https://db1")
 
 
+def _with_tls(url: str) -> str:
+    return f"https://{url.partition('://')[2]}"
+
+
 def _parse_servers(text: str, _: File | None) -> list[str]:
     text = ",".join(line.strip().removesuffix(",") for line in text.splitlines() if line.strip())
     # The beginning of a half-written `https://db` would pass for the name of a host without TLS.
@@ -164,6 +173,12 @@ def _parse_authorities(text: str, file: File | None) -> ssl.SSLContext:
         return relaxed(ssl.create_default_context(cafile=file, cadata=None if file else text or "none"))
     except (OSError, TypeError) as error:
         raise ValueError(f"has no certificate in PEM, or a damaged one: {error}") from error
+
+
+def _parse_authorities_beside_system(text: str, file: File | None) -> ssl.SSLContext:
+    context = _parse_authorities(text, file)
+    context.load_default_certs()
+    return context
 
 
 def _parse_certificate(text: str, file: File | None) -> str:

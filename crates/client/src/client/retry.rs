@@ -84,9 +84,7 @@ impl ClientError {
     /// Whether waiting or another node can help.
     pub fn class(&self) -> ErrorClass {
         match (self, self.status(), self.code()) {
-            (Self::Connect { source, .. }, ..) if is_about_certificate(source) => {
-                ErrorClass::NodeFault
-            }
+            _ if needs_tls_settings(self) => ErrorClass::NodeFault,
             (.., Some(ErrorCode::SessionInvalid)) => ErrorClass::OtherStore,
             (.., Some(ErrorCode::SessionBehind)) => ErrorClass::Behind,
             (_, Some(500), _) | (.., Some(ErrorCode::ReadOnly | ErrorCode::DiskFull)) => {
@@ -101,6 +99,12 @@ impl ClientError {
             _ => ErrorClass::Refused,
         }
     }
+}
+
+/// Whether a certificate is not trusted, or the node refuses plain HTTP.
+pub(super) fn needs_tls_settings(error: &ClientError) -> bool {
+    error.code() == Some(ErrorCode::TlsRequired)
+        || matches!(error, ClientError::Connect { source, .. } if is_about_certificate(source))
 }
 
 fn is_about_certificate(error: &reqwest::Error) -> bool {

@@ -97,8 +97,21 @@ impl Remote {
         environment: &Environment,
     ) -> Result<Option<Vec<Address>>, Failure> {
         let urls = current(&self.sources.servers, || Setting::servers(self.secret(environment)))?;
-        let address = |url: &Url| Address::Url(url.as_str().trim_end_matches('/').to_owned());
-        Ok(urls.map(|urls| urls.iter().map(address).collect()))
+        Ok(urls.map(|urls| urls.iter().map(address_of).collect()))
+    }
+
+    /// The addresses in a list of servers, with TLS where the Secret has it so.
+    pub(super) fn named_addresses(
+        &self,
+        servers: &str,
+        environment: &Environment,
+    ) -> Result<Vec<Address>, Failure> {
+        let (own, home) = (self.recipients(environment)?, environment.home.as_deref());
+        let address = |server| match own.as_ref().and_then(|own| own.secured(server)) {
+            Some(url) => Ok(address_of(&url)),
+            None => Address::parse(server, home),
+        };
+        servers.split(',').map(str::trim).map(address).collect()
     }
 
     /// Whether an option or a variable names a token or a client certificate.
@@ -108,9 +121,11 @@ impl Remote {
 
     /// Whether requests have neither a token, from any source, nor a client certificate.
     pub(crate) fn is_anonymous(&self, environment: &Environment) -> bool {
-        let gets_none = |server| matches!(self.token_for(server, environment), Ok((None, _)));
+        let gets_none = |address: &Address| {
+            matches!(self.token_for(address.url().unwrap_or_default(), environment), Ok((None, _)))
+        };
         let has_no_token = match self.server(environment) {
-            Some(servers) => servers.split(',').all(gets_none),
+            Some(_) => self.addresses(environment).is_ok_and(|all| all.iter().all(gets_none)),
             None => matches!(self.token(environment), Ok(None)),
         };
         has_no_token && self.cert_file(environment).is_none()
@@ -128,13 +143,17 @@ impl Remote {
         environment: &Environment,
     ) -> Result<(Option<String>, Option<&'static str>), Failure> {
         let token = self.token(environment)?;
-        let is_named = self.server(environment).is_some();
-        let secret = self.token_secret(environment).filter(|_| is_named);
-        let recipients = current(&self.sources.recipients, || Setting::recipients(secret))?;
-        if token.is_some() && recipients.is_some_and(|own| !own.include(server)) {
+        let is_of_secret = token.is_some() && !self.has_credentials(environment);
+        if is_of_secret && self.recipients(environment)?.is_some_and(|own| !own.include(server)) {
             return Ok((None, Some(Recipients::ADVICE)));
         }
         Ok((token, self.token_advice()))
+    }
+
+    /// The addresses that the Secret came with, if the servers are named apart from it.
+    fn recipients(&self, environment: &Environment) -> Result<Option<Recipients>, Failure> {
+        let secret = self.secret(environment).filter(|_| self.server(environment).is_some());
+        Ok(current(&self.sources.recipients, || Setting::recipients(secret))?)
     }
 
     fn token(&self, environment: &Environment) -> Result<Option<String>, Failure> {
@@ -218,6 +237,10 @@ impl Remote {
     fn cert_file<'a>(&'a self, environment: &'a Environment) -> Option<&'a Path> {
         self.cert.as_deref().or_else(|| self.variables(environment)?.cert.as_deref())
     }
+}
+
+fn address_of(url: &Url) -> Address {
+    Address::Url(url.as_str().trim_end_matches('/').to_owned())
 }
 
 /// Opens a setting, or reads its file again.

@@ -11,8 +11,9 @@ use super::cache::Saved;
 use super::error::{BindError, InvalidConfig};
 use super::instance::Acceptance;
 use super::replica::{Effects, Freshness, Input, Items, Moment, Replica};
+use crate::client::retry::needs_tls_settings;
 use crate::client::watch::copying::NO_SETTLING;
-use crate::{Client, RefusalReason, TreeItem};
+use crate::{Client, ClientError, RefusalReason, TreeItem};
 
 const CUT_OFF: &str = "the node reaches no other member";
 const LAGGING: &str = "the copy lags behind the node, or may have only a part of a batch";
@@ -188,19 +189,28 @@ impl State {
         ));
     }
 
-    /// Publishes a fault. The attempts of one outage fail in many ways, of which only the first is logged.
+    /// Publishes a fault.
     pub(super) fn fail(&mut self, fault: BindError) {
+        self.report(None, fault);
+    }
+
+    /// Publishes why a connection has failed. The attempts of one outage fail in many ways, of which the log has the first, and
+    /// those that need a person.
+    pub(super) fn lose_connection(&mut self, error: ClientError) {
+        let cause = if needs_tls_settings(&error) { "TLS" } else { "outage" };
+        let fault = BindError::from(error);
         let is_outage =
             matches!(&fault, BindError::Unavailable(text) if !text.contains(NO_SETTLING));
-        self.report(is_outage, fault);
+        self.report(is_outage.then_some(cause), fault);
     }
 
     /// Publishes why a stream that works does not make the replica current.
     fn fall_behind(&mut self, reason: &str) {
-        self.report(false, BindError::Unavailable(reason.to_owned()));
+        self.fail(BindError::Unavailable(reason.to_owned()));
     }
 
-    fn report(&mut self, is_outage: bool, fault: BindError) {
+    /// The log has each cause once. Without one, each kind of problem or each text counts as a cause.
+    fn report(&mut self, cause: Option<&str>, fault: BindError) {
         if self.is_stopped() {
             return;
         }
@@ -209,7 +219,7 @@ impl State {
             BindError::Refused(error) => error.problem().map(|problem| problem.kind.as_str()),
             _ => None,
         };
-        let cause = kind.unwrap_or(if is_outage { "" } else { &text });
+        let cause = cause.or(kind).unwrap_or(&text);
         if self.logged.insert(cause.to_owned()) {
             let suffix = kind.map_or_default(|kind| format!(" [{kind}]"));
             self.warn(format!("the live copy of {prefix:?} is not current: {text}{suffix}"));

@@ -85,7 +85,7 @@ impl Updates {
             None => Some(error),
         };
         if let Some(error) = unreported {
-            self.follower.holder.update(|state| state.fail(error.into()));
+            self.follower.holder.update(|state| state.lose_connection(error));
         }
     }
 }

@@ -12,8 +12,12 @@ use crate::{ClientError, Endpoint};
 pub(in crate::client) struct Connector {
     servers: Setting<Vec<Url>>,
     token: Setting<String>,
-    /// It has no value if every server gets the token.
+    /// It has a value only if the servers are named apart from the Secret.
     recipients: Setting<Recipients>,
+    /// Whether the token is that of the Secret.
+    limits_token: bool,
+    /// A server that is named apart from the Secret may have a public certificate.
+    trusts_system: bool,
     authorities: Setting<Trust>,
     identity: Setting<Identity>,
     /// `None` after a change that needs new connections. Requests and streams that are under way keep theirs.
@@ -34,7 +38,9 @@ impl Connector {
         let has_credentials = token.is_some() || token_file.is_some() || cert.is_some();
         let token_secret = (!has_credentials).then_some(&secret);
         Ok(Self {
-            recipients: Setting::recipients(token_secret.filter(|_| list.is_some()))?,
+            recipients: Setting::recipients(list.is_some().then_some(&secret))?,
+            limits_token: !has_credentials,
+            trusts_system: list.is_some() && ca.is_none(),
             token: match token {
                 Some(text) => Setting::token(None, None)?.fixed(text.trim().to_owned()),
                 None => Setting::token(token_file.as_deref(), token_secret)?,
@@ -53,13 +59,16 @@ impl Connector {
     pub(in crate::client) fn reload(&mut self) -> Option<Vec<Endpoint>> {
         let warn = |text: String| log::warn!("{text}");
         // The address comes first: if the Secret changes in between, a new address still gets its authority and token.
-        let changes =
-            [self.servers.reload(warn), self.authorities.reload(warn), self.identity.reload(warn)];
+        let changes = [
+            self.servers.reload(warn),
+            self.recipients.reload(warn),
+            self.authorities.reload(warn),
+            self.identity.reload(warn),
+        ];
         let is_new_token = self.token.reload(warn);
-        let has_new_recipients = self.recipients.reload(warn);
         if changes.contains(&true) {
             self.http = None;
-        } else if !is_new_token && !has_new_recipients {
+        } else if !is_new_token {
             return None;
         }
         self.endpoints().inspect_err(|error| warn(format!("using the last settings: {error}"))).ok()
@@ -71,8 +80,10 @@ impl Connector {
         let http = self.http.clone().map_or_else(|| self.new_http(&urls), Ok)?;
         self.http = Some(http.clone());
         let token = self.token.value().map(String::as_str);
+        let own = self.recipients.value();
         let endpoint = |url: &Url| {
-            let is_other = self.recipients.value().is_some_and(|own| !own.include(url.as_str()));
+            let url = own.and_then(|own| own.secured(url.as_str())).unwrap_or_else(|| url.clone());
+            let is_other = self.limits_token && own.is_some_and(|own| !own.include(url.as_str()));
             let (token, advice) = match token {
                 Some(_) if is_other => (None, Some(Recipients::ADVICE)),
                 _ => (token, self.token.advice()),
@@ -85,6 +96,7 @@ impl Connector {
 
     fn new_http(&self, urls: &[Url]) -> Result<Transport, ClientError> {
         let trust = self.authorities.value().cloned().unwrap_or_default();
+        let trust = if self.trusts_system { trust.with_system() } else { trust };
         // With HTTP/2, a retry would share the connection to the frozen node behind a load balancer.
         let tls = Tls::new(trust, self.identity.value().cloned()).http1_only();
         let builder = http_builder().http1_only().connect_timeout(FIRST_PATIENCE);

@@ -1,4 +1,4 @@
-//! Which of the servers that a program names may receive the token of the Secret.
+//! Which of the servers that a program names may receive the token of the Secret, and which of them need TLS.
 
 use reqwest::Url;
 
@@ -20,10 +20,25 @@ impl Recipients {
         Some(Self(parse_urls(&list).unwrap_or_default()))
     }
 
-    /// Whether the server has the scheme, host, port and path of one of the addresses.
+    /// Whether the server has the host, port and path of one of the addresses, and uses TLS if that does.
     pub fn include(&self, server: &str) -> bool {
-        parse_urls(server).is_ok_and(|urls| urls.iter().all(|url| self.0.contains(url)))
+        let is_own = |url: &Url| self.0.iter().any(|own| own == url || with_tls(own) == *url);
+        parse_urls(server).is_ok_and(|urls| urls.iter().all(is_own))
     }
+
+    /// The address that replaces a server of plain HTTP, if it differs only in its scheme. So a program keeps its token when
+    /// its Secret changes to TLS, and does not send it in clear.
+    pub fn secured(&self, server: &str) -> Option<Url> {
+        let url = parse_urls(server).ok()?.pop().filter(|url| url.scheme() == "http")?;
+        Some(with_tls(&url)).filter(|url| self.0.contains(url))
+    }
+}
+
+fn with_tls(url: &Url) -> Url {
+    let mut url = url.clone();
+    // This cannot fail between `http` and `https`.
+    let _ = url.set_scheme("https");
+    url
 }
 
 #[cfg(test)]
@@ -33,7 +48,13 @@ mod tests {
     #[test]
     fn only_the_same_address_is_a_recipient() {
         let recipients = Recipients(parse_urls("https://db/kvs,db2").unwrap());
-        for server in ["https://db/kvs", "https://DB:443/kvs/", "db2:8080", "http://db2:8080/"] {
+        for server in [
+            "https://db/kvs",
+            "https://DB:443/kvs/",
+            "db2:8080",
+            "http://db2:8080/",
+            "https://db2:8080",
+        ] {
             assert!(recipients.include(server), "{server}");
         }
         for server in [
@@ -46,6 +67,17 @@ mod tests {
             "",
         ] {
             assert!(!recipients.include(server), "{server}");
+        }
+    }
+
+    #[test]
+    fn only_the_same_address_is_secured() {
+        let recipients = Recipients(parse_urls("https://db:8080,db2").unwrap());
+        for server in ["db", "http://DB:8080/"] {
+            assert_eq!(recipients.secured(server).unwrap().as_str(), "https://db:8080/");
+        }
+        for server in ["https://db:8080", "db:8081", "db/kvs", "db2", "db3", "unix:db"] {
+            assert_eq!(recipients.secured(server), None, "{server}");
         }
     }
 }

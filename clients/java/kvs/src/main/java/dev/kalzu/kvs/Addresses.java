@@ -40,6 +40,10 @@ final class Addresses {
         }
     }
 
+    static URI withTls(URI server) {
+        return URI.create("https:" + server.getRawSchemeSpecificPart());
+    }
+
     static int port(URI server) {
         return server.getPort() >= 0 ? server.getPort() : "https".equals(server.getScheme()) ? 443 : 80;
     }

@@ -10,14 +10,18 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.function.UnaryOperator;
+import java.util.stream.Stream;
 
 /** Turns the variables and the Secret of a KvsUser into what requests are sent with. */
 final class Connector {
     /** The token is empty if there is none. Only the recipients get it. */
     record Connection(List<URI> servers, String token, List<URI> recipients, boolean isTokenFromVariable, Tls tls) {
-        /** Whether there is a token that is not for this server. */
+        /**
+         * Whether there is a token that is not for this server. The scheme does not count, since a server gets plain HTTP only if the
+         * Secret allows that.
+         */
         boolean withholdsToken(URI server) {
-            return !token.isEmpty() && !recipients.contains(server);
+            return !token.isEmpty() && recipients.stream().map(Addresses::withTls).noneMatch(Addresses.withTls(server)::equals);
         }
 
         /** Omits the token. */
@@ -27,16 +31,20 @@ final class Connector {
         }
     }
 
+    private static final List<URI> DEFAULT_SERVERS = Addresses.parseList("127.0.0.1");
     private static final Map<String, String> SECRET_VARIABLES =
             Map.of("url", "KVS_SECRET_URL", "token", "KVS_SECRET_TOKEN", "ca.crt", "KVS_SECRET_CA");
 
     private final UnaryOperator<String> environment;
     private final Path secretFolder;
     private final boolean isSecretMounted;
-    private final Setting<List<URI>> servers = new Setting<>("address", Addresses::parseFile, Addresses.parseList("127.0.0.1"));
+    // The servers that the program or KVS_SERVER names, which may be none.
+    private final List<URI> named;
+    private final boolean limitsToken;
+    private final boolean trustsSystem;
+    // The addresses that the Secret came with: its own, or else those in KVS_SERVER, or else null.
+    private final Setting<List<URI>> addresses = new Setting<>("address", Addresses::parseFile, null);
     private final Setting<String> token = new Setting<>("token", Connector::parseToken, "");
-    // The addresses that the token of the Secret came with. The value is null if every server gets the token.
-    private final Setting<List<URI>> recipients = new Setting<>("address", Addresses::parseFile, null);
     private final Setting<List<Certificate>> authorities = new Setting<>("certificate authority", Pem::parseAuthorities, null);
     private final Setting<Pem.Identity> identity = new Setting<>("client certificate", Pem::parseIdentity, null);
 
@@ -48,23 +56,28 @@ final class Connector {
         this.environment = environment;
         this.secretFolder = Path.of(variable("KVS_SECRET_DIR").orElse("/var/run/kvs"));
         this.isSecretMounted = SECRET_VARIABLES.keySet().stream().anyMatch(entry -> Files.exists(secretFolder.resolve(entry)));
-        Optional<String> named = givenServers.isEmpty() ? variable("KVS_SERVER") : Optional.of(givenServers);
-        named.map(Addresses::parseList).ifPresentOrElse(servers::fix, () -> useSecret(servers, "url"));
+        Optional<String> list = givenServers.isEmpty() ? variable("KVS_SERVER") : Optional.of(givenServers);
+        this.named = list.map(Addresses::parseList).orElse(List.of());
+        this.limitsToken = Stream.of("KVS_TOKEN", "KVS_TOKEN_FILE", "KVS_CERT").map(environment).allMatch(String::isEmpty);
+        // A server that is named apart from the Secret may have a public certificate.
+        this.trustsSystem = list.isPresent() && variable("KVS_CA").isEmpty();
+        openAddresses();
         variable("KVS_CA").ifPresentOrElse(authorities::useFile, () -> useSecret(authorities, "ca.crt"));
         variable("KVS_CERT").ifPresent(identity::useFile);
-        openToken(named.isPresent());
+        openToken();
     }
 
     /** Reads all files again. */
     synchronized Connection reload() {
         // The address comes first: if the Secret changes in between, a new address still gets its authority and token.
-        List<URI> addresses = servers.reload();
+        List<URI> ofSecret = addresses.reload();
+        List<URI> servers = servers(requireNonNullElse(ofSecret, List.of()));
         List<Certificate> trusted = authorities.reload();
         // Loading the authorities of the JVM would take a third of the time of a start.
-        boolean isPlain = addresses.stream().allMatch(address -> "http".equals(address.getScheme()));
-        var tls = new Tls(trusted == null && isPlain ? List.of() : trusted, identity.reload());
-        String text = token.reload();
-        return new Connection(addresses, text, requireNonNullElse(recipients.reload(), addresses), token.isFromVariable(), tls);
+        boolean isPlain = servers.stream().allMatch(server -> "http".equals(server.getScheme()));
+        var tls = new Tls(requireNonNullElse(trusted, List.of()), !isPlain && (trusted == null || trustsSystem), identity.reload());
+        List<URI> recipients = limitsToken && ofSecret != null ? ofSecret : servers;
+        return new Connection(servers, token.reload(), recipients, token.isFromVariable(), tls);
     }
 
     Proxies proxies() {
@@ -75,7 +88,15 @@ final class Connector {
         return variable("KVS_INSTANCE");
     }
 
-    private void openToken(boolean areServersNamed) {
+    /** A named server gets TLS if the Secret has it so, which keeps the token from going out in clear. */
+    private List<URI> servers(List<URI> ofSecret) {
+        if (named.isEmpty()) {
+            return ofSecret.isEmpty() ? DEFAULT_SERVERS : ofSecret;
+        }
+        return named.stream().map(server -> ofSecret.contains(Addresses.withTls(server)) ? Addresses.withTls(server) : server).toList();
+    }
+
+    private void openToken() {
         if (variable("KVS_TOKEN").isPresent()) {
             String text = environment.apply("KVS_TOKEN").strip();
             try {
@@ -87,20 +108,16 @@ final class Connector {
             token.useFile(environment.apply("KVS_TOKEN_FILE"));
         } else if (variable("KVS_CERT").isEmpty()) {
             useSecret(token, "token");
-            if (areServersNamed) {
-                openRecipients();
-            }
         }
     }
 
-    /** Limits the token of the Secret to the addresses in the Secret, or else to those in KVS_SERVER. */
-    private void openRecipients() {
+    private void openAddresses() {
         try {
-            variable("KVS_SERVER").map(Addresses::parseList).ifPresent(recipients::fix);
+            variable("KVS_SERVER").map(Addresses::parseList).ifPresent(addresses::fix);
         } catch (KvsException _) {
-            recipients.fix(List.of());
+            addresses.fix(List.of());
         }
-        useSecret(recipients, "url");
+        useSecret(addresses, "url");
     }
 
     private void useSecret(Setting<?> setting, String entry) {

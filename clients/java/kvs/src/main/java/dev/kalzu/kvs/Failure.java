@@ -9,7 +9,7 @@ import java.util.concurrent.ThreadLocalRandom;
 @SuppressWarnings("StaticAssignmentOfThrowable")
 final class Failure extends Exception {
     /** The failures that need different remedies. */
-    enum Kind { OUTAGE, LAGGING, CUT_OFF, STALE, CATCHING_UP, INVALID_EVENT, CERTIFICATE_REFUSED, DEFECT }
+    enum Kind { OUTAGE, LAGGING, CUT_OFF, STALE, CATCHING_UP, INVALID_EVENT, UNTRUSTED, CERTIFICATE_REFUSED, DEFECT }
 
     static final Failure NOT_LOADED = new Failure(Kind.OUTAGE, "no node has delivered the content yet");
     static final Failure LAGGING = new Failure(Kind.LAGGING, "the copy lags behind the node, or may have only a part of a batch");
@@ -59,7 +59,7 @@ final class Failure extends Exception {
 
     /** Returns the same text for failures that the log reports as one. */
     String category() {
-        return isFinal() ? status + " " + code : kind.name();
+        return isFinal() || "tls-required".equals(code) ? status + " " + code : kind.name();
     }
 
     /** Returns the pause after so many failures in a row. There is none until each server has been tried. */

@@ -4,27 +4,31 @@ import java.io.IOException;
 import java.security.GeneralSecurityException;
 import java.security.KeyStore;
 import java.security.cert.Certificate;
+import java.util.ArrayList;
 import java.util.List;
 import javax.net.ssl.KeyManager;
 import javax.net.ssl.KeyManagerFactory;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.TrustManager;
 import javax.net.ssl.TrustManagerFactory;
+import javax.net.ssl.X509TrustManager;
 
 /**
  * The certificates of a connection.
  *
- * @param authorities those to trust, or null for those of the JVM
+ * @param authorities those to trust
+ * @param includesSystem whether to trust those of the JVM too
  * @param identity the client certificate, or null
  */
-record Tls(List<Certificate> authorities, Pem.Identity identity) {
+record Tls(List<Certificate> authorities, boolean includesSystem, Pem.Identity identity) {
     SSLContext context() {
         try {
-            if (authorities == null && identity == null) {
+            boolean isSystemOnly = includesSystem && authorities.isEmpty();
+            if (isSystemOnly && identity == null) {
                 return SSLContext.getDefault();
             }
             SSLContext context = SSLContext.getInstance("TLS");
-            context.init(identity == null ? null : keyManagers(), authorities == null ? null : trustManagers(), null);
+            context.init(identity == null ? null : keyManagers(), isSystemOnly ? null : trustManagers(trusted()), null);
             return context;
         } catch (GeneralSecurityException | IOException e) {
             throw new KvsException("cannot set up TLS: " + e.getMessage());
@@ -41,11 +45,20 @@ record Tls(List<Certificate> authorities, Pem.Identity identity) {
         return factory.getKeyManagers();
     }
 
-    private TrustManager[] trustManagers() throws GeneralSecurityException, IOException {
+    private KeyStore trusted() throws GeneralSecurityException, IOException {
+        var all = new ArrayList<>(authorities);
+        if (includesSystem && trustManagers(null)[0] instanceof X509TrustManager system) {
+            all.addAll(List.of(system.getAcceptedIssuers()));
+        }
         KeyStore store = emptyStore();
-        for (Certificate authority : authorities) {
+        for (Certificate authority : all) {
             store.setCertificateEntry("authority-" + store.size(), authority);
         }
+        return store;
+    }
+
+    /** Without a store, the managers trust the authorities of the JVM. */
+    private static TrustManager[] trustManagers(KeyStore store) throws GeneralSecurityException {
         TrustManagerFactory factory = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
         factory.init(store);
         return factory.getTrustManagers();

@@ -121,7 +121,7 @@ final class Transport {
                 return new Failure(Failure.Kind.CERTIFICATE_REFUSED, context + "the node refuses the client certificate, or requires one");
             }
             if (cause instanceof CertificateException) {
-                return new Failure(Failure.Kind.OUTAGE, context + "its certificate is not trusted: " + cause.getMessage());
+                return new Failure(Failure.Kind.UNTRUSTED, context + "its certificate is not trusted: " + cause.getMessage());
             }
             message = cause.getMessage();
         }

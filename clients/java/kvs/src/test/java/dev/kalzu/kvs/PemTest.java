@@ -20,7 +20,7 @@ class PemTest {
         Pem.Identity identity = Pem.parseIdentity(key(name).replace("\n", "\r\n") + certificate(name) + certificate("rsa-pkcs8"));
         assertEquals(2, identity.chain().size());
         assertEquals(identity.chain().get(0).getPublicKey().getAlgorithm(), identity.key().getAlgorithm());
-        assertEquals("TLS", new Tls(identity.chain(), identity).context().getProtocol());
+        assertEquals("TLS", new Tls(identity.chain(), false, identity).context().getProtocol());
     }
 
     @Test

@@ -84,7 +84,7 @@ class SettingsTest {
         Map<String, String> variables = Map.of("KVS_SECRET_DIR", folder.toString(), "KVS_SECRET_TOKEN", "first");
         var connector = new Connector(name -> variables.getOrDefault(name, ""), "");
         List<URI> local = List.of(URI.create("http://127.0.0.1:8080"));
-        assertEquals(new Connector.Connection(local, "first", local, true, new Tls(List.of(), null)), connector.reload());
+        assertEquals(new Connector.Connection(local, "first", local, true, new Tls(List.of(), false, null)), connector.reload());
         Files.writeString(folder.resolve("url"), "\ufeffhttps://db1\r\nhttps://db2\n");
         Files.writeString(folder.resolve("token"), "second\n");
         Files.writeString(folder.resolve("ca.crt"), PemTest.file("p256-sec1"));
