@@ -1,5 +1,6 @@
 //! Observes a cluster: its objects in Kubernetes, and its nodes.
 
+mod certificates;
 mod endpoints;
 mod events;
 mod invitation;
@@ -18,6 +19,7 @@ use kube::api::ListParams;
 use kube::{Api, Client, Error, ResourceExt as _};
 use kvs_client::ClusterFile;
 use kvs_operator_core::build::{LiveConfig, ResourceBuilder, Template, claim_template_hash};
+use kvs_operator_core::connection::{self, Certificate, Connection, PublicFiles};
 use kvs_operator_core::crd::KvsCluster;
 use kvs_operator_core::names::{
     CLUSTER_FILE, DECOMMISSIONED, NODE, Names, REFUSED, RESCUE, RESTORE, RESTORED_BY, ROTATION,
@@ -57,6 +59,9 @@ pub struct Snapshot {
     pub invitation_problem: Option<String>,
     /// Why pods must not get the claim in `spec.storage.backupClaim`.
     pub backup_claim_problem: Option<String>,
+    /// The certificates that pods present to clients, or are about to.
+    pub certificates: BTreeMap<Certificate, PublicFiles>,
+    pub connection: Connection,
 }
 
 /// Observes a cluster without caches. Nodes that do not answer are left out.
@@ -64,7 +69,8 @@ pub async fn snapshot(ctx: &Context, builder: &ResourceBuilder<'_>) -> Result<Sn
     let secrets: Api<Secret> = Api::namespaced(ctx.client.clone(), &builder.names.namespace);
     let secret = secrets.get_opt(&builder.identity_secret_name()).await?;
     let (cluster_file, known) = observe_cluster_file(ctx, builder, secret.as_ref());
-    let (keyring, nodes) = known.unzip();
+    let (keyring, nodes, store_ca) =
+        known.map_or_default(|known| (Some(known.keyring), Some(known.nodes), known.store_ca));
     let KubernetesObjects { mut observed, set, pods, config_maps, claims } =
         objects(&ctx.client, &builder.names, builder.cluster).await?;
     observed.cluster_file = cluster_file;
@@ -92,7 +98,17 @@ pub async fn snapshot(ctx: &Context, builder: &ResourceBuilder<'_>) -> Result<Sn
         observed.in_endpoints =
             endpoints::still_routed(&ctx.client, &builder.names, &observed.members).await;
     }
+    let in_use = connection::certificates(builder.cluster, &observed);
+    let certificates = certificates::read(&secrets, &store_ca, in_use).await?;
+    let is_missing = |name: &String| {
+        certificates.get(&Certificate::Given(name.clone())).is_none_or(|it| !it.has_chain())
+    };
+    observed.missing_certificate = builder.cluster.spec.tls.secret_name.clone().filter(is_missing);
+    let connection = Connection::new(builder.cluster, &observed, &certificates);
     observed.now = context::now();
+    let published = config_maps.get(&builder.names.connection());
+    observed.connection_since =
+        published.and_then(|map| connection.published_since(map)).unwrap_or(observed.now);
     let identity_secret = secret.map(|secret| secret.metadata);
     Ok(Snapshot {
         observed,
@@ -105,6 +121,8 @@ pub async fn snapshot(ctx: &Context, builder: &ResourceBuilder<'_>) -> Result<Sn
         claims,
         invitation_problem,
         backup_claim_problem,
+        certificates,
+        connection,
     })
 }
 
@@ -224,16 +242,28 @@ pub fn cluster_file(secret: &Secret) -> Result<ClusterFile, String> {
     ClusterFile::parse(&String::from_utf8_lossy(&bytes.0)).map_err(|error| error.to_string())
 }
 
-/// State of the cluster file, and a client that authenticates with it.
+/// What follows from a usable cluster file.
+struct Identity {
+    keyring: ObservedKeyring,
+    /// A client that authenticates with the file.
+    nodes: NodeClient,
+    /// The store's CA for clients, in PEM.
+    store_ca: String,
+}
+
 fn observe_cluster_file(
     ctx: &Context,
     builder: &ResourceBuilder<'_>,
     secret: Option<&Secret>,
-) -> (ClusterFileState, Option<(ObservedKeyring, NodeClient)>) {
+) -> (ClusterFileState, Option<Identity>) {
     let Some(secret) = secret else { return (missing_cluster_file(builder), None) };
     let found = cluster_file(secret).and_then(|file| {
         let nodes = NodeClient::new(&file, &ctx.name, &ctx.guard);
-        Ok((observe_keyring(secret, &file), nodes.map_err(|error| error.to_string())?))
+        Ok(Identity {
+            keyring: observe_keyring(secret, &file),
+            nodes: nodes.map_err(|error| error.to_string())?,
+            store_ca: file.ca_pem().map_err(|error| error.to_string())?,
+        })
     });
     match found {
         Ok(found) => (ClusterFileState::Present, Some(found)),

@@ -173,8 +173,7 @@ impl UserReconciler<'_> {
                 all_tokens = account::all_tokens(&node, &name).await?;
             }
         }
-        let url = cluster_handle.names.endpoint(cluster_handle.cluster.spec.tls.mode);
-        let endpoint = ClusterEndpoint::of(&self.ctx.client, &cluster_handle.cluster, url).await?;
+        let endpoint = ClusterEndpoint::of(cluster_handle);
         let token_secret = secret::read(&self.ctx.client, self.user, &endpoint).await?;
         let token = match token_secret.token {
             Some(id) => account::token(cluster_handle, id).await?,

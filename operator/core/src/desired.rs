@@ -6,7 +6,7 @@ use kvs_types::UnixMillis;
 use uuid::Uuid;
 
 use crate::build::{claim, claim_template_hash};
-use crate::crd::{KvsCluster, Mode, PROMOTE, REPLACE, Retain, START_EMPTY, SafetyCheck, TlsMode};
+use crate::crd::{KvsCluster, Mode, PROMOTE, REPLACE, Retain, START_EMPTY, SafetyCheck, Tls};
 use crate::names::Names;
 use crate::observed::Ordinal;
 use crate::quantity;
@@ -41,7 +41,7 @@ pub struct DesiredState {
     pub join_only: bool,
     pub replicas: u32,
     pub mode: Mode,
-    pub tls: TlsMode,
+    pub tls: Tls,
     pub forget: BTreeSet<Uuid>,
     /// Nodes to fence.
     pub fenced: BTreeSet<Ordinal>,
@@ -83,7 +83,7 @@ impl DesiredState {
             join_only: spec.config.is_join_only(),
             replicas: count(spec.replicas),
             mode: spec.mode,
-            tls: spec.tls.mode,
+            tls: spec.tls.clone(),
             forget: spec.forget.iter().filter_map(|id| id.parse().ok()).collect(),
             fenced: spec.fenced.iter().copied().map(count).collect(),
             size: quantity::bytes(&spec.storage.size).unwrap_or_default(),

@@ -2,7 +2,7 @@
 //!
 //! [`crd`] defines the custom resources. [`desired`] and [`observed`] hold desired and observed state;
 //! [`plan`](fn@plan::plan) derives the one next step from the two, [`notice`] what was skipped or set aside, and
-//! [`status`] the status of the resource.
+//! [`status`] the status of the resource. [`connection`] decides how clients reach the cluster.
 //! [`build`] renders Kubernetes objects, and [`forecast`] runs the plan ahead of time. [`teams`] decides about groups and quotas.
 //! [`backup`], [`schedule`], [`user`] and [`config_map`] decide for the
 //! other custom resources. `kvs-operator` reads the cluster and carries the steps out.
@@ -12,6 +12,7 @@ pub mod names;
 pub mod quantity;
 pub mod text;
 
+pub mod connection;
 pub mod desired;
 pub mod observed;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::crd::{KvsCluster, TlsMode};
+use crate::crd::KvsCluster;
 
 /// Field manager of server-side apply.
 pub const MANAGER: &str = "kvs-operator";
@@ -38,12 +38,18 @@ pub const ROTATION: &str = "kvs.kalzu.dev/rotation";
 /// Annotation of the claims and the live `ConfigMap` of a site: uid of the namespace in which it runs.
 pub const HOME: &str = "kvs.kalzu.dev/namespace-uid";
 
+/// Annotation of the `ConfigMap` for clients: when its content last changed, in milliseconds since 1970.
+pub const SINCE: &str = "kvs.kalzu.dev/since";
+
 /// Key of the cluster file in the identity Secret.
 pub const CLUSTER_FILE: &str = "cluster.kvs";
 /// The node's container. Others are injected, such as by a service mesh.
 pub const CONTAINER: &str = "kvs";
-/// Where the node's container mounts the Secret of `spec.tls`.
-pub const TLS_DIRECTORY: &str = "/etc/kvs/tls";
+/// The volume with the Secret of `spec.tls`.
+pub const TLS_VOLUME: &str = "tls";
+/// The variable for the setting `allow_plain_http`. Nodes of 0.5 ignore it, but would not start with the setting in a file,
+/// and the operator cannot tell the release of an image.
+pub const ALLOW_PLAIN_HTTP: &str = "KVS_ALLOW_PLAIN_HTTP";
 /// Where containers mount a claim with backups.
 pub const BACKUP_DIRECTORY: &str = "/backups";
 pub const CLIENT_PORT: u16 = 8080;
@@ -137,6 +143,11 @@ impl Names {
         format!("{}-template", self.cluster)
     }
 
+    /// The `ConfigMap` with the address and the CAs for clients.
+    pub fn connection(&self) -> String {
+        format!("{}-connection", self.cluster)
+    }
+
     /// The pod that restores a backup.
     pub fn restore_pod(&self) -> String {
         format!("{}-restore", self.cluster)
@@ -148,11 +159,8 @@ impl Names {
     }
 
     /// URL for clients within the Kubernetes cluster.
-    pub fn endpoint(&self, tls: TlsMode) -> String {
-        let scheme = match tls {
-            TlsMode::Off => "http",
-            TlsMode::Secret => "https",
-        };
+    pub fn endpoint(&self, uses_tls: bool) -> String {
+        let scheme = if uses_tls { "https" } else { "http" };
         format!("{scheme}://{}:{CLIENT_PORT}", self.host())
     }
 

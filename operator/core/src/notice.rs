@@ -6,7 +6,8 @@ use std::fmt;
 use kvs_types::UnixMillis;
 use uuid::Uuid;
 
-use crate::crd::{MAX_SUPPORTED_REPLICAS, MOVED_TO};
+use crate::connection::has_one_scheme;
+use crate::crd::{MAX_SUPPORTED_REPLICAS, MOVED_TO, TlsMode};
 use crate::desired::DesiredState;
 use crate::observed::{
     Membership, ObservedClaim, ObservedMember, ObservedState, Ordinal, StoreState,
@@ -26,8 +27,6 @@ pub enum Notice {
     StoreKept(Vec<String>),
     /// The uid of the namespace of an edge that is kept from its hub, since it is a copy.
     EdgeCopied(String),
-    /// Some pods do not serve the scheme that the status and the Secrets of users name.
-    TlsChanging,
     /// The backup that was not restored, since there were disks.
     RestoreSkipped(String),
     /// The disk that was not replaced, since its node served.
@@ -44,6 +43,10 @@ pub enum Notice {
     UnsupportedSize,
     /// The store has other sites, and this manifest would start an empty one if it were applied anew.
     MayStartEmpty,
+    /// The release of this node has no certificates of the store's CA.
+    TlsUnavailable(Ordinal),
+    /// Clients use plain HTTP, which may only be the default of an earlier release.
+    PlainHttp,
 }
 
 /// All notices, the most important first.
@@ -52,7 +55,6 @@ pub fn notices(desired: &DesiredState, observed: &ObservedState) -> Vec<Notice> 
         founded_apart,
         store_kept,
         edge_copied,
-        tls_changing,
         restore_skipped,
         replacement_skipped,
         member_without_pod,
@@ -61,6 +63,8 @@ pub fn notices(desired: &DesiredState, observed: &ObservedState) -> Vec<Notice> 
         monitoring_skipped,
         unsupported_size,
         may_start_empty,
+        tls_unavailable,
+        plain_http,
     ];
     all.iter().filter_map(|find| find(desired, observed)).collect()
 }
@@ -88,10 +92,6 @@ fn store_kept(desired: &DesiredState, observed: &ObservedState) -> Option<Notice
 
 fn edge_copied(_: &DesiredState, observed: &ObservedState) -> Option<Notice> {
     observed.copied_edge.clone().map(Notice::EdgeCopied)
-}
-
-fn tls_changing(desired: &DesiredState, observed: &ObservedState) -> Option<Notice> {
-    observed.pods.values().any(|pod| pod.tls != desired.tls).then_some(Notice::TlsChanging)
 }
 
 fn restore_skipped(desired: &DesiredState, observed: &ObservedState) -> Option<Notice> {
@@ -144,6 +144,17 @@ fn may_start_empty(desired: &DesiredState, observed: &ObservedState) -> Option<N
     (observed.store == StoreState::Shared && !is_safe).then_some(Notice::MayStartEmpty)
 }
 
+fn tls_unavailable(desired: &DesiredState, observed: &ObservedState) -> Option<Notice> {
+    let mut members = observed.members.iter();
+    let (at, _) = members.find(|(_, it)| it.version.as_deref().is_some_and(has_one_scheme))?;
+    (desired.tls.mode == TlsMode::Auto).then_some(Notice::TlsUnavailable(*at))
+}
+
+fn plain_http(desired: &DesiredState, _: &ObservedState) -> Option<Notice> {
+    let tls = &desired.tls;
+    (tls.mode == TlsMode::Off && tls.allow_plain_http.is_none()).then_some(Notice::PlainHttp)
+}
+
 impl Notice {
     /// The type and the reason of its condition.
     pub const fn name(&self) -> &'static str {
@@ -151,7 +162,6 @@ impl Notice {
             Self::FoundedApart(..) => FOUNDED_APART,
             Self::StoreKept(_) => "StoreKept",
             Self::EdgeCopied(_) => EDGE_COPIED,
-            Self::TlsChanging => "TlsChanging",
             Self::RestoreSkipped(_) => "RestoreSkipped",
             Self::ReplacementSkipped(_) => "ReplacementSkipped",
             Self::MemberWithoutPod(_) => "MemberWithoutPod",
@@ -160,15 +170,14 @@ impl Notice {
             Self::MonitoringSkipped => "MonitoringSkipped",
             Self::UnsupportedSize => "UnsupportedSize",
             Self::MayStartEmpty => "MayStartEmpty",
+            Self::TlsUnavailable(_) => "TlsUnavailable",
+            Self::PlainHttp => "PlainHttp",
         }
     }
 
     /// Whether clients may miss acknowledged writes, or fail to connect.
     pub const fn degrades(&self) -> bool {
-        matches!(
-            self,
-            Self::FoundedApart(..) | Self::StoreKept(_) | Self::EdgeCopied(_) | Self::TlsChanging
-        )
+        matches!(self, Self::FoundedApart(..) | Self::StoreKept(_) | Self::EdgeCopied(_))
     }
 }
 
@@ -192,11 +201,6 @@ impl fmt::Display for Notice {
                 f,
                 "this edge comes from a backup or from another namespace, so it does not connect to its hub: if no \
                  other edge pushes with its invitation, annotate the KvsCluster with {MOVED_TO}={uid}"
-            ),
-            Self::TlsChanging => f.write_str(
-                "requests fail until all pods have restarted with the new spec.tls.mode, because each pod serves \
-                 either HTTP or HTTPS: with spec.rollout.canary, that lasts until you run `kubectl kvs promote` or \
-                 revert the change",
             ),
             Self::RestoreSkipped(backup) => write!(
                 f,
@@ -241,6 +245,16 @@ impl fmt::Display for Notice {
             Self::MayStartEmpty => f.write_str(
                 "if this site is lost, its manifest would start an empty or restored store instead of copying the data of \
                  another site: set spec.config.join_only to true, which restarts no pod",
+            ),
+            Self::TlsUnavailable(at) => write!(
+                f,
+                "node {at} runs a release before 0.6, which serves plain HTTP although spec.tls.mode is Auto: TLS begins \
+                 once all nodes run 0.6, so remove or change spec.image if it names an earlier release"
+            ),
+            Self::PlainHttp => f.write_str(
+                "tokens and values cross the network unencrypted: set spec.tls to {mode: Auto, allowPlainHttp: true}, and \
+                 allowPlainHttp to false once all clients use TLS; if a service mesh or a proxy encrypts them, set only \
+                 spec.tls.allowPlainHttp to true",
             ),
         }
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use kvs_types::UnixMillis;
 use uuid::Uuid;
 
-use crate::crd::TlsMode;
+use crate::connection::ClientPort;
 
 pub use self::site::{ObservedSites, SiteNamespace};
 
@@ -46,6 +46,10 @@ pub struct ObservedState {
     pub namespace: Option<SiteNamespace>,
     /// The uid of the namespace, if this is a copy of an edge.
     pub copied_edge: Option<String>,
+    /// Since when clients have been given the present [`Connection`](crate::connection::Connection).
+    pub connection_since: UnixMillis,
+    /// The name of the Secret of `spec.tls`, while it is missing or has no certificate.
+    pub missing_certificate: Option<String>,
 }
 
 /// Whether the cluster has had data. Unless it is `New`, empty nodes only join, and never initialize a store.
@@ -152,8 +156,7 @@ pub struct ObservedPod {
     /// Whether it reads the live `ConfigMap`, for fencing and for settings that need no restart. Pods from
     /// templates of older operators do not.
     pub supports_live_config: bool,
-    /// Whether its node serves clients with TLS.
-    pub tls: TlsMode,
+    pub client_port: ClientPort,
 }
 
 /// Whether a pod is ready, by its `Ready` condition.

@@ -15,6 +15,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kvs_types::UnixMillis;
 use uuid::Uuid;
 
+use crate::connection::uses_tls;
 use crate::crd::{
     KvsCluster, KvsClusterStatus, MemberState, MemberStatus, MemberWithoutPod, Operation,
     PlannedStep,
@@ -69,7 +70,7 @@ pub fn status(input: &StatusInput<'_>) -> KvsClusterStatus {
         ready_replicas: number(ready),
         selector: Some(names.selector_text()),
         version: version(observed).or_else(|| before.version.clone()),
-        endpoint: Some(names.endpoint(cluster.spec.tls.mode)),
+        endpoint: Some(names.endpoint(uses_tls(cluster, observed))),
         capacity: Some(capacity(observed)),
         template: Some(input.template_hash.to_owned()).filter(|template| !template.is_empty()),
         operation: operation(plan, &before, observed.now),

@@ -1,21 +1,16 @@
 //! What a client of one node is made of. It can be passed to another process.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use k8s_openapi::ByteString;
-use k8s_openapi::api::core::v1::Secret;
-use kube::Api;
 use kvs_client::Client;
-use kvs_operator_core::crd::TlsMode;
+use kvs_operator_core::connection::{PublicFiles, served};
 use kvs_operator_core::names::CLIENT_PORT;
 use kvs_operator_core::ready::ReadyCondition;
 use reqwest::redirect::Policy;
 use serde::{Deserialize, Serialize};
 
 use super::{SyncError, tls};
-use crate::context::Context;
 use crate::nodes::NodeApi;
 use crate::observe::ClusterHandle;
 
@@ -30,41 +25,33 @@ pub(super) struct Access {
     host: String,
     address: SocketAddr,
     token: Option<String>,
-    /// The name of the Secret of `spec.tls`, and its data without the private key.
-    certificates: Option<(String, BTreeMap<String, ByteString>)>,
+    /// `None` if the node serves no TLS.
+    certificate: Option<PublicFiles>,
 }
 
 impl Access {
-    pub(super) async fn of(
-        ctx: &Context,
-        cluster: &ClusterHandle,
-        node: &NodeApi<'_>,
-        token: Option<String>,
-    ) -> Result<Self, kube::Error> {
-        let (names, spec, mut certificates) = (&cluster.names, &cluster.cluster.spec.tls, None);
-        if let Some(name) = spec.secret_name.as_ref().filter(|_| spec.mode == TlsMode::Secret) {
-            let secrets: Api<Secret> = Api::namespaced(ctx.client.clone(), &names.namespace);
-            let mut data =
-                secrets.get_opt(name).await?.and_then(|secret| secret.data).unwrap_or_default();
-            data.remove("tls.key");
-            certificates = Some((name.clone(), data));
-        }
-        let url =
-            names.endpoint(if certificates.is_some() { TlsMode::Secret } else { TlsMode::Off });
-        Ok(Self {
-            url,
+    /// Uses TLS whenever this node serves it, whatever other clients are told.
+    pub(super) fn of(found: &ClusterHandle, node: &NodeApi<'_>, token: Option<String>) -> Self {
+        let ClusterHandle { cluster, names, snapshot } = found;
+        let mut pods = served(cluster, &snapshot.observed).into_iter();
+        let pod = pods.find(|(ordinal, _)| snapshot.addresses.get(ordinal) == Some(&node.ip()));
+        let certificate = pod.and_then(|(_, pod)| snapshot.certificates.get(pod.certificate?));
+        Self {
+            url: names.endpoint(certificate.is_some()),
             host: names.host(),
             address: SocketAddr::new(node.ip(), CLIENT_PORT),
             token,
-            certificates,
-        })
+            certificate: certificate.cloned(),
+        }
     }
 
     pub(super) fn client(&self) -> Result<Client, SyncError> {
         let refused = |text| ReadyCondition::not_ready("Refused", text);
-        let tls = self.certificates.as_ref().map(|(name, data)| {
-            tls::client_config(data).map_err(|error| {
-                refused(format!("the certificate in Secret {name} cannot be used: {error}"))
+        let tls = self.certificate.as_ref().map(|files| {
+            tls::client_config(files).map_err(|error| {
+                refused(format!(
+                    "the certificate in the Secret of spec.tls cannot be used: {error}"
+                ))
             })
         });
         let tls = tls.transpose()?;

@@ -232,7 +232,7 @@ impl Connections {
             issuer,
             token: token.clone(),
         };
-        let first = pods.endpoint(&found, &node).await?;
+        let first = pods.endpoint(&found, &node)?;
         let mut client = first.client.clone();
         let store = store(&found, node.id());
         let mut copies: Arc<Copies> = Arc::default();

@@ -37,12 +37,12 @@ impl Endpoints for Pods {
 }
 
 impl Pods {
-    pub(super) async fn endpoint(
+    pub(super) fn endpoint(
         &self,
         cluster: &ClusterHandle,
         node: &NodeApi<'_>,
     ) -> Result<Endpoint, SyncError> {
-        let client = Access::of(&self.ctx, cluster, node, self.token.clone()).await?.client()?;
+        let client = Access::of(cluster, node, self.token.clone()).client()?;
         Ok(Endpoint::new(format!("the node at {}", node.ip()), client))
     }
 
@@ -52,7 +52,7 @@ impl Pods {
             check_nodes(&found.snapshot.observed)?;
             for ordinal in in_contact(&found.snapshot.observed.members, self.issuer) {
                 let Some(node) = found.api(ordinal) else { continue };
-                endpoints.push(self.endpoint(&found, &node).await?);
+                endpoints.push(self.endpoint(&found, &node)?);
             }
         }
         Ok(endpoints)
@@ -78,7 +78,7 @@ impl RecentNode {
             return Ok((access.clone(), client.clone()));
         }
         let found = cluster(ctx, &map.namespace().unwrap_or_default(), &map.spec.cluster).await?;
-        let access = Access::of(ctx, &found, &best_node(&found)?, token.map(str::to_owned)).await?;
+        let access = Access::of(&found, &best_node(&found)?, token.map(str::to_owned));
         let client = access.client()?;
         *recent = Some((Instant::now(), access.clone(), client.clone()));
         Ok((access, client))

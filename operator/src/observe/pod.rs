@@ -7,8 +7,8 @@ use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodCondition, Volume};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::{Api, ListParams};
 use kube::{Client, Error, ResourceExt as _};
-use kvs_operator_core::crd::TlsMode;
-use kvs_operator_core::names::{CONTAINER, Names, RESTORE, TLS_DIRECTORY};
+use kvs_operator_core::connection::{Certificate, ClientPort};
+use kvs_operator_core::names::{ALLOW_PLAIN_HTTP, CONTAINER, Names, RESTORE, TLS_VOLUME};
 use kvs_operator_core::observed::{ObservedPod, ObservedRestorePod, Outcome, Readiness};
 use kvs_types::UnixMillis;
 
@@ -34,19 +34,20 @@ pub(super) fn observe(pod: &Pod, names: &Names) -> ObservedPod {
         problem: problem(pod),
         scheduled: pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_some()),
         supports_live_config: mounts(pod, &names.live()),
-        tls: tls(pod),
+        client_port: client_port(pod),
     }
 }
 
 /// The scheme of the probes would not tell, since service meshes rewrite them.
-fn tls(pod: &Pod) -> TlsMode {
+fn client_port(pod: &Pod) -> ClientPort {
+    let volume = volumes(pod).iter().find(|volume| volume.name == TLS_VOLUME);
+    let secret = volume.and_then(|volume| volume.secret.as_ref()?.secret_name.clone());
     let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
-    let mut mounts = containers.flat_map(|container| container.volume_mounts.iter().flatten());
-    if mounts.any(|mount| mount.mount_path == TLS_DIRECTORY) {
-        TlsMode::Secret
-    } else {
-        TlsMode::Off
-    }
+    let mut variables = containers.flat_map(|container| container.env.iter().flatten());
+    let allowed = variables.find(|variable| variable.name == ALLOW_PLAIN_HTTP);
+    // The templates of earlier operators lack the variable.
+    let allows_plain = allowed.map_or(secret.is_none(), |it| it.value.as_deref() == Some("true"));
+    ClientPort { certificate: secret.map_or_default(Certificate::Given), allows_plain }
 }
 
 fn volumes(pod: &Pod) -> &[Volume] {
@@ -208,6 +209,21 @@ mod tests {
     fn problem_of(first: &[Value], others: &[Value]) -> Option<String> {
         let status = json!({ "initContainerStatuses": first, "containerStatuses": others });
         problem(&serde_json::from_value(json!({ "status": status })).unwrap())
+    }
+
+    #[test]
+    fn the_port_for_clients_is_read_from_the_templates_of_all_operators() {
+        let port = |env: Value, volumes: Value| {
+            let spec = json!({ "containers": [{ "name": "kvs", "env": env }], "volumes": volumes });
+            let found = client_port(&serde_json::from_value(json!({ "spec": spec })).unwrap());
+            (found.certificate, found.allows_plain)
+        };
+        let allow = |value: &str| json!([{ "name": ALLOW_PLAIN_HTTP, "value": value }]);
+        let web = || json!([{ "name": "tls", "secret": { "secretName": "web" } }]);
+        assert_eq!(port(json!([]), json!([])), (Certificate::Own, true));
+        assert_eq!(port(allow("false"), json!([])), (Certificate::Own, false));
+        assert_eq!(port(json!([]), web()), (Certificate::Given("web".into()), false));
+        assert_eq!(port(allow("true"), web()), (Certificate::Given("web".into()), true));
     }
 
     #[test]

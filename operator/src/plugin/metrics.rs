@@ -7,7 +7,8 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use http::Request;
 use kube::Client;
-use kvs_operator_core::crd::{KvsCluster, TlsMode};
+use kvs_operator_core::connection::reports_tls;
+use kvs_operator_core::crd::KvsCluster;
 use kvs_operator_core::names::{CLIENT_PORT, Names};
 
 /// How long a response may take.
@@ -29,7 +30,7 @@ pub(super) struct NodeMetrics {
 /// Requests the metrics of all members in parallel. Missing permissions are not an error.
 pub(super) async fn fetch(client: &Client, cluster: &KvsCluster) -> BTreeMap<i32, NodeMetrics> {
     let names = Names::of(cluster);
-    let scheme = if cluster.spec.tls.mode == TlsMode::Off { "" } else { "https:" };
+    let scheme = if reports_tls(cluster) { "https:" } else { "" };
     let members = cluster.status.iter().flat_map(|status| &status.members);
     let asking = members.map(|member| {
         let pod = names.pod(u32::try_from(member.ordinal).unwrap_or_default());

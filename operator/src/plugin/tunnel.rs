@@ -7,7 +7,8 @@ use std::process::{Child, Command, Output, Stdio};
 use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
 use kube::api::ListParams;
-use kvs_operator_core::crd::{KvsCluster, TlsMode};
+use kvs_operator_core::connection::reports_tls;
+use kvs_operator_core::crd::KvsCluster;
 use kvs_operator_core::names::{CONTAINER, Names};
 
 use super::{Connection, PluginError};
@@ -38,7 +39,7 @@ impl Tunnel {
         let token = cluster.spec.config.has_auth().then(create).transpose()?;
         let (forwarding, port) =
             forward(connection.kubectl().args(["port-forward", pod, ":8080"]))?;
-        let has_tls = cluster.spec.tls.mode != TlsMode::Off;
+        let has_tls = reports_tls(cluster);
         let url = format!("{}://127.0.0.1:{port}", if has_tls { "https" } else { "http" });
         Ok(Self { url, token, has_tls, _forwarding: forwarding })
     }

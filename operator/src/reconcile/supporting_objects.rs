@@ -221,6 +221,8 @@ impl Reconciler<'_> {
         wanted.push(self.builder.config_map(&active.template.config));
         wanted.push(self.builder.template_map(&active.template));
         wanted.push(self.live_config_map(snapshot, Some(active), plan));
+        let since = snapshot.observed.connection_since;
+        wanted.push(self.builder.connection_map(&snapshot.connection, since));
         wanted
     }
 
@@ -240,7 +242,7 @@ impl Reconciler<'_> {
             "ConfigMap" if name == names.template() => {
                 live.is_none_or(|live| live["data"]["hash"] != object["data"]["hash"])
             }
-            "ConfigMap" | "ServiceAccount" => live.is_none(),
+            "ConfigMap" | "ServiceAccount" => live.is_none() && name != names.connection(),
             "Service" => live.is_none() && name == names.peers(),
             "NetworkPolicy" => live.is_none() && snapshot.set.is_none(),
             _ => false,

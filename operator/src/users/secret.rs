@@ -7,48 +7,36 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::{ObjectMeta, Patch, PatchParams, PostParams};
 use kube::{Api, Client, Error, ResourceExt as _};
 use kvs_operator_core::build::hash;
-use kvs_operator_core::crd::{InheritedMetadata, KvsCluster, KvsUser};
+use kvs_operator_core::connection::{CA, Connection, URL};
+use kvs_operator_core::crd::{InheritedMetadata, KvsUser};
 use kvs_operator_core::names::MANAGER;
 use kvs_operator_core::user::{SecretState as State, TOKEN_HASH, TOKEN_ID};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-/// Key of the CA certificate, as in cert-manager's Secrets.
-const CA: &str = "ca.crt";
+use crate::observe::ClusterHandle;
+
 /// The keys of the Secret. Each is a file for pods that mount it, and a variable for those with `envFrom`. The variables are
 /// not `KVS_TOKEN` and so on: clients prefer these to the files, and only the files follow a change.
 const KEYS: [[&str; 2]; 3] =
-    [["token", "KVS_SECRET_TOKEN"], ["url", "KVS_SECRET_URL"], [CA, "KVS_SECRET_CA"]];
+    [["token", "KVS_SECRET_TOKEN"], [URL, "KVS_SECRET_URL"], [CA, "KVS_SECRET_CA"]];
 /// Label with the name of the cluster.
 const INSTANCE: &str = "app.kubernetes.io/instance";
 
 /// How applications reach a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ClusterEndpoint {
-    pub(super) url: String,
-    /// Certificate of the CA that signed the cluster's certificate, if known.
+    url: String,
+    /// The CAs that clients must trust, if they are known.
     ca: Option<String>,
     /// Metadata of all objects of the cluster. The Secret gets it together with its next token.
     inherited: InheritedMetadata,
 }
 
 impl ClusterEndpoint {
-    /// Reads the CA certificate from the Secret with the cluster's certificate.
-    pub(super) async fn of(
-        client: &Client,
-        cluster: &KvsCluster,
-        url: String,
-    ) -> Result<Self, Error> {
-        let namespace = cluster.namespace().unwrap_or_default();
-        let secrets: Api<Secret> = Api::namespaced(client.clone(), &namespace);
-        let secret = match &cluster.spec.tls.secret_name {
-            Some(name) => secrets.get_opt(name).await?,
-            None => None,
-        };
-        let ca = secret.and_then(|secret| secret.data?.remove(CA));
-        let ca = ca.map(|ca| String::from_utf8_lossy(&ca.0).into_owned());
-        let inherited = cluster.spec.inherited_metadata.clone();
-        Ok(Self { url, ca: ca.filter(|ca| !ca.is_empty()), inherited })
+    pub(super) fn of(found: &ClusterHandle) -> Self {
+        let Connection { url, ca } = found.snapshot.connection.clone();
+        Self { url, ca, inherited: found.cluster.spec.inherited_metadata.clone() }
     }
 }
 

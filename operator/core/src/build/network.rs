@@ -1,12 +1,13 @@
-//! Services, network policy and disruption budget.
+//! Services, the `ConfigMap` for clients, network policy and disruption budget.
 
 use std::collections::BTreeSet;
 
+use kvs_types::UnixMillis;
 use serde_json::{Value, json};
 
 use super::{ResourceBuilder, merge, site, to_json};
-use crate::crd::TlsMode;
-use crate::names::{CLIENT_PORT, MANAGER, PEER_PORT};
+use crate::connection::{CA, Connection, URL, reports_tls};
+use crate::names::{CLIENT_PORT, MANAGER, PEER_PORT, SINCE};
 
 /// One pod may be down. Evicting a pod that is not ready is always allowed, or machines could not be drained.
 pub(super) fn budget(builder: &ResourceBuilder<'_>) -> Value {
@@ -144,8 +145,23 @@ fn service(builder: &ResourceBuilder<'_>, name: &str, more: Value) -> Value {
     builder.object("v1", "Service", name, fields)
 }
 
+/// It has no `appProtocol`, since it serves both HTTP and HTTPS. Service meshes then detect the protocol.
 fn client_port() -> Value {
     json!({ "name": "client", "port": CLIENT_PORT, "targetPort": "client", "protocol": "TCP" })
+}
+
+impl ResourceBuilder<'_> {
+    /// The `ConfigMap` for clients that have no Secret of a `KvsUser`, such as pods that sign in with their ServiceAccount.
+    pub fn connection_map(&self, connection: &Connection, since: UnixMillis) -> Value {
+        let mut fields = json!({
+            "metadata": { "annotations": { SINCE: since.0.to_string() } },
+            "data": { URL: connection.url },
+        });
+        if let Some(ca) = &connection.ca {
+            fields["data"][CA] = json!(ca);
+        }
+        self.object("v1", "ConfigMap", &self.names.connection(), fields)
+    }
 }
 
 /// For the Prometheus operator.
@@ -154,7 +170,7 @@ pub(super) fn monitor(builder: &ResourceBuilder<'_>) -> Value {
     let mut which = json!(builder.names.selector());
     which[SCRAPED] = json!("true");
     let mut endpoint = json!({ "port": "client", "path": "/metrics", "scheme": "http" });
-    if spec.tls.mode != TlsMode::Off {
+    if reports_tls(builder.cluster) {
         endpoint["scheme"] = json!("https");
         // Pods are scraped by IP address, which no certificate covers; scraping sends no secret.
         endpoint["tlsConfig"] = json!({ "insecureSkipVerify": true });

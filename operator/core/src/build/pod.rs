@@ -4,8 +4,11 @@ use serde_json::{Value, json};
 
 use super::config::site_file;
 use super::{Config, ResourceBuilder, dedup_by, merge, to_json};
+use crate::connection::ClientPort;
 use crate::crd::TlsMode;
-use crate::names::{BACKUP_DIRECTORY, CLIENT_PORT, CONTAINER, LINK_PORT, PEER_PORT, TLS_DIRECTORY};
+use crate::names::{
+    ALLOW_PLAIN_HTTP, BACKUP_DIRECTORY, CLIENT_PORT, CONTAINER, LINK_PORT, PEER_PORT, TLS_VOLUME,
+};
 
 /// Readable for owner and group; `fsGroup` sets the group.
 const SECRET_MODE: i32 = 0o440;
@@ -132,7 +135,8 @@ impl ResourceBuilder<'_> {
     /// Startup may take a week: neither a store in recovery nor a fenced node may be killed for it. Readiness
     /// is decided by the node. Only a process that answered before and no longer does is restarted.
     fn probes(&self) -> Value {
-        let scheme = if self.cluster.spec.tls.mode == TlsMode::Off { "HTTP" } else { "HTTPS" };
+        // Nodes answer probes in either scheme, but those of 0.5 only in that of their certificate.
+        let scheme = if self.cluster.spec.tls.mode == TlsMode::Secret { "HTTPS" } else { "HTTP" };
         let get = |path: &str| json!({ "path": path, "port": "client", "scheme": scheme });
         json!({
             "startupProbe": { "httpGet": get("/livez"), "periodSeconds": 1, "failureThreshold": 604_800 },
@@ -161,6 +165,8 @@ impl ResourceBuilder<'_> {
             vec![from("KVS__NODE_ID", "metadata.name")]
         };
         own.push(from("KVS__ADVERTISE_ADDRESS", "status.podIP"));
+        let allows_plain = ClientPort::of(&self.cluster.spec.tls).allows_plain;
+        own.push(json!({ "name": ALLOW_PLAIN_HTTP, "value": allows_plain.to_string() }));
         if self.cluster.spec.site.is_some() || self.cluster.spec.hub.is_some() {
             own.push(from("POD_NAMESPACE", "metadata.namespace"));
         }
@@ -189,7 +195,7 @@ impl ResourceBuilder<'_> {
             mount("identity", "/etc/kvs/identity"),
         ];
         if self.cluster.spec.tls.mode == TlsMode::Secret {
-            mounts.push(mount("tls", TLS_DIRECTORY));
+            mounts.push(mount(TLS_VOLUME, "/etc/kvs/tls"));
         }
         mounts.extend(self.ca_bundle().map(|(_, mount, _)| mount));
         mounts.extend(self.invitation().map(|(_, mount, _)| mount));
@@ -207,7 +213,7 @@ impl ResourceBuilder<'_> {
         ];
         let tls = &self.cluster.spec.tls;
         if tls.mode == TlsMode::Secret {
-            volumes.push(secret("tls", tls.secret_name.as_deref().unwrap_or_default()));
+            volumes.push(secret(TLS_VOLUME, tls.secret_name.as_deref().unwrap_or_default()));
         }
         volumes.extend(self.ca_bundle().map(|(_, _, volume)| volume));
         volumes.extend(self.invitation().map(|(_, _, volume)| volume));

@@ -212,6 +212,20 @@ fn nodes_accept_the_rendered_config() {
 }
 
 #[test]
+fn allowing_tls_beside_plain_http_restarts_no_pod_and_adds_no_setting() {
+    let environment = environment();
+    let template = |tls: Value| {
+        let cluster = cluster(json!({ "tls": tls }));
+        let builder = ResourceBuilder::new(&cluster, &environment);
+        builder.template(builder.config().unwrap())
+    };
+    let (off, default) = (template(json!({ "mode": "Off" })), template(json!({})));
+    assert_eq!(template(json!({ "allowPlainHttp": true })).pod, off.pod);
+    assert_ne!(default.pod, off.pod);
+    assert_eq!(default.config, off.config);
+}
+
+#[test]
 fn live_settings_do_not_change_the_pod_template() {
     let environment = environment();
     let template = |spec: Value| {

@@ -25,6 +25,7 @@ const MANAGED: &[&str] = &[
     "link_port",
     "fenced",
     "tls",
+    "allow_plain_http",
     // A node's certificate contains its id, which does not exist before its first start.
     "peer_tls",
 ];

@@ -69,17 +69,28 @@ impl ServiceType {
         "spec.tls.mode is Secret, so spec.tls.secretName must name a Secret with tls.crt and tls.key",
     ),
     (
-        "self.mode != 'Off' || !has(self.secretName)",
-        "spec.tls.secretName has no effect while spec.tls.mode is Off; write mode: Secret, or leave \
+        "self.mode == 'Secret' || !has(self.secretName)",
+        "spec.tls.secretName has no effect unless spec.tls.mode is Secret; write mode: Secret, or leave \
          the name out",
+    ),
+    (
+        "self.mode != 'Off' || !has(self.allowPlainHttp) || self.allowPlainHttp",
+        "spec.tls.mode is Off, so clients need plain HTTP; write mode: Auto, or allowPlainHttp: true",
+    ),
+    // The API server has stored `Off` in the clusters of 0.5. Replacing one with its unchanged manifest would apply the new default.
+    (
+        "oldSelf.mode != 'Off' || self.mode == 'Off' || has(self.allowPlainHttp)",
+        "the clients of this cluster use plain HTTP: set spec.tls.allowPlainHttp to true until they have moved to TLS, \
+         or keep spec.tls.mode: Off",
     ),
 ])))]
 pub struct Tls {
-    /// `Off`: plain HTTP. `Secret`: HTTPS with the certificate in `secretName`.
+    /// `Auto`: HTTPS with certificates from the store's own CA. `Secret`: HTTPS with the certificate in `secretName`.
+    /// `Off`: clients get an address with plain HTTP, as behind a service mesh.
     #[serde(default)]
     pub mode: TlsMode,
 
-    /// Name of a Secret with `tls.crt` and `tls.key`, as cert-manager creates it. Nodes reload a new
+    /// Name of a Secret with `tls.crt` and `tls.key`, as cert-manager creates it. Clients get its `ca.crt`. Nodes reload a new
     /// certificate without a restart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253), extend("x-kubernetes-validations" = rules(&[(
@@ -87,14 +98,21 @@ pub struct Tls {
         "spec.tls.secretName must be a Secret's name: lower-case letters, digits, hyphens and dots",
     )])))]
     pub secret_name: Option<String>,
+
+    /// Whether nodes also accept plain HTTP from other pods, in which tokens and values are not encrypted (default: only
+    /// with the mode `Off`).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub allow_plain_http: Option<bool>,
 }
 
 /// TLS mode for clients.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub enum TlsMode {
-    /// Plain HTTP.
+    /// HTTPS with certificates from the store's own CA.
     #[default]
-    Off,
+    Auto,
     /// HTTPS with a certificate from a Secret.
     Secret,
+    /// Plain HTTP.
+    Off,
 }

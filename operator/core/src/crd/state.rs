@@ -15,7 +15,7 @@ pub struct KvsClusterStatus {
     /// `Ready`, `Available`, `Progressing`, `Degraded`, `Converged`, `StorageReady`, `Paused`, `UpdateAvailable`,
     /// `Initialized`, `BackedUp`; and while they apply, `FoundedApart`, `StoreKept`, `RestoreSkipped`, `ReplacementSkipped`,
     /// `MemberWithoutPod`, `OverrideExpired`, `MonitoringSkipped`, `UnsupportedSize`, `RemoteMember`, `Linked`,
-    /// `TlsChanging`, `UsersOrphaned`.
+    /// `PlainHttp`, `TlsUnavailable`, `UsersOrphaned`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(transform = merge_by_type)]
     pub conditions: Vec<Condition>,

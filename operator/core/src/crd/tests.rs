@@ -225,7 +225,18 @@ fn fenced_ordinals_must_exist() {
 #[test]
 fn tls_secret_is_required_only_in_its_mode() {
     check(json!({ "tls": { "mode": "Secret" } }), "secretName must name a Secret");
-    check(json!({ "tls": { "secretName": "web" } }), "no effect while spec.tls.mode is Off");
+    check(json!({ "tls": { "secretName": "web" } }), "no effect unless spec.tls.mode is Secret");
+}
+
+#[test]
+fn plain_http_ends_only_on_request() {
+    let off = || json!({ "tls": { "mode": "Off" } });
+    check_change(off(), json!({}), Some("the clients of this cluster use plain HTTP"));
+    for allowed in [true, false] {
+        check_change(off(), json!({ "tls": { "allowPlainHttp": allowed } }), None);
+    }
+    check_change(json!({}), off(), None);
+    check(json!({ "tls": { "mode": "Off", "allowPlainHttp": false } }), "clients need plain HTTP");
 }
 
 #[test]
@@ -283,7 +294,7 @@ fn every_rule_has_a_test() {
     // patterns.
     let mut schema = schema().clone();
     schema["properties"]["spec"]["properties"]["config"].take();
-    assert_eq!(schema.to_string().matches("\"rule\":").count(), 121);
+    assert_eq!(schema.to_string().matches("\"rule\":").count(), 123);
 }
 
 #[test]

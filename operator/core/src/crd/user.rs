@@ -180,7 +180,7 @@ pub struct ServiceAccountName {
 #[serde(rename_all = "camelCase")]
 pub struct UserToken {
     /// Name of the Secret, which must not exist yet. It gets the keys `token`, `url` with the address of the
-    /// cluster, and `ca.crt` if the cluster's certificate has one. For `envFrom`, it has the same as `KVS_SECRET_TOKEN`,
+    /// cluster, and `ca.crt` with the cluster's CA. For `envFrom`, it has the same as `KVS_SECRET_TOKEN`,
     /// `KVS_SECRET_URL` and `KVS_SECRET_CA`.
     #[schemars(length(min = 1, max = 253), extend("x-kubernetes-validations" = rules(&[(
         "self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')",

@@ -3,6 +3,7 @@
 use kvs_types::UnixMillis;
 use uuid::Uuid;
 
+use crate::connection::ClientPort;
 use crate::desired::DesiredState;
 use crate::observed::{
     ClusterFileState, Departure, Membership, NodePhase, ObservedClaim, ObservedKeyring,
@@ -237,7 +238,7 @@ impl<'a> Simulation<'a> {
             problem: None,
             scheduled: true,
             supports_live_config: true,
-            tls: self.desired.tls,
+            client_port: ClientPort::of(&self.desired.tls),
         };
         self.observed.pods.insert(ordinal, pod);
         let claim =

@@ -57,6 +57,10 @@ pub enum BlockedReason {
     /// They have not synced since the later one became ready.
     NotSynced(Ordinal, Ordinal),
     CanaryNotPromoted(String),
+    /// Clients may not have received the address and the CAs that restarted pods need.
+    ClientsUpdating,
+    /// The Secret with this name has no certificate, so a restarted pod would not start.
+    CertificateMissing(String),
     MemberLeaving(Ordinal),
     /// Services may still route clients to it.
     MemberDraining(Ordinal),
@@ -114,6 +118,8 @@ impl BlockedReason {
             Self::StaleSecrets(_) => "OldSecrets",
             Self::NotSynced(..) => "NotAgreed",
             Self::CanaryNotPromoted(_) => "Canary",
+            Self::ClientsUpdating => "ClientsUpdating",
+            Self::CertificateMissing(_) => "CertificateMissing",
             Self::MemberLeaving(_) => "Leaving",
             Self::MemberDraining(_) => "Draining",
             Self::MemberDown(..) => "MemberDead",
@@ -163,6 +169,7 @@ impl BlockedReason {
                 | Self::NodesTooOld(..)
                 | Self::ForeignDisk(_)
                 | Self::InvalidConfig(_)
+                | Self::CertificateMissing(_)
                 | Self::Fenced(_)
                 | Self::OldTemplate(_)
                 | Self::MemberDown(..)
@@ -258,6 +265,14 @@ impl fmt::Display for BlockedReason {
                 f,
                 "the canaries have template {template}: release it to all pods with `kubectl kvs promote`, or revert \
                  the change"
+            ),
+            Self::ClientsUpdating => f.write_str(
+                "clients need the address and the CAs for the new spec.tls first, which reach their pods within three minutes",
+            ),
+            Self::CertificateMissing(secret) => write!(
+                f,
+                "Secret {secret}, which spec.tls.secretName names, is missing or has no certificate in tls.crt: provide \
+                 one, or revert the change"
             ),
             Self::MemberLeaving(at) => write!(f, "node {at} is leaving: others still lack some of its data"),
             Self::MemberDraining(at) => write!(f, "node {at} is drained; clients may still be routed to it"),

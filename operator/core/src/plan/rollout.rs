@@ -15,6 +15,7 @@ use std::time::Duration;
 use super::leave::evict_pod;
 use super::step::{OperationKind, Step};
 use super::{BlockedReason, ClusterView, StageResult, disks};
+use crate::connection::{ClientPort, DELIVERY};
 use crate::crd::{Mode, SafetyCheck};
 use crate::observed::{ObservedPod, ObservedStatefulSet, Ordinal, Readiness};
 
@@ -341,7 +342,8 @@ fn restart_in_order(view: &ClusterView<'_>, set: &ObservedStatefulSet) -> StageR
             Err(reason) => StageResult::Blocked(OperationKind::Rollout, step, reason),
         },
         Some(pod) => {
-            match view.check_disruption(next).and_then(|()| check_above(view, set, next)) {
+            let checked = view.check_disruption(next).and_then(|()| check_above(view, set, next));
+            match checked.and_then(|()| check_clients(view, pod)) {
                 // Disruption budgets do not know about `rollout.override`.
                 Ok(()) if skips_readiness(view) && !others_ready(view, next) => {
                     StageResult::Step(OperationKind::Rollout, delete_pod(next, pod))
@@ -351,6 +353,16 @@ fn restart_in_order(view: &ClusterView<'_>, set: &ObservedStatefulSet) -> StageR
             }
         }
     }
+}
+
+/// Whether all clients of a pod can use its successor, or have had time to receive a connection that suits both.
+fn check_clients(view: &ClusterView<'_>, pod: &ObservedPod) -> Result<(), BlockedReason> {
+    if let Some(secret) = &view.observed.missing_certificate {
+        return Err(BlockedReason::CertificateMissing(secret.clone()));
+    }
+    let is_safe = ClientPort::of(&view.desired.tls).covers(&pod.client_port)
+        || view.observed.connection_since.after(DELIVERY) <= view.observed.now;
+    if is_safe || skips_readiness(view) { Ok(()) } else { Err(BlockedReason::ClientsUpdating) }
 }
 
 fn others_ready(view: &ClusterView<'_>, except: Ordinal) -> bool {

@@ -20,7 +20,8 @@ use kvs_types::UnixMillis;
 use uuid::Uuid;
 
 use super::*;
-use crate::crd::{Retain, TlsMode};
+use crate::connection::ClientPort;
+use crate::crd::{Retain, Tls};
 use crate::names::Names;
 use crate::observed::{
     Departure, Membership, NodePhase, ObservedClaim, ObservedMember, ObservedPeer, ObservedPod,
@@ -36,7 +37,7 @@ fn desired(replicas: u32) -> DesiredState {
         join_only: false,
         replicas,
         mode: Mode::Running,
-        tls: TlsMode::Off,
+        tls: Tls::default(),
         forget: BTreeSet::new(),
         fenced: BTreeSet::new(),
         size: 1 << 30,
@@ -84,6 +85,8 @@ fn settled(replicas: u32) -> ObservedState {
         node_problems: BTreeMap::new(),
         lacks_monitor_kind: false,
         copied_edge: None,
+        connection_since: UnixMillis(NOW),
+        missing_certificate: None,
         restore_pod: None,
         in_endpoints: BTreeSet::new(),
         fenced: BTreeSet::new(),
@@ -103,7 +106,7 @@ fn pod() -> ObservedPod {
         problem: None,
         scheduled: true,
         supports_live_config: true,
-        tls: TlsMode::Off,
+        client_port: ClientPort::default(),
     }
 }
 

@@ -62,7 +62,7 @@ pub(super) fn conditions(
         initialized(input),
         paused(input),
         progressing(input),
-        ready::condition(input, members, notices),
+        ready::condition(input, members),
         storage::condition(input, failures),
         update(input),
     ];

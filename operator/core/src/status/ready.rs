@@ -7,16 +7,11 @@ use super::conditions::ConditionStatus::{False, True};
 use super::conditions::{ConditionDraft, converged, draft, progressing};
 use super::{StatusInput, all_in_sync};
 use crate::crd::{MemberStatus, Mode};
-use crate::notice::Notice;
 use crate::plan::{BlockedReason, BlockedStep, OperationKind};
 
 pub(super) const KIND: &str = "Ready";
 
-pub(super) fn condition(
-    input: &StatusInput<'_>,
-    members: &[MemberStatus],
-    notices: &[Notice],
-) -> ConditionDraft {
+pub(super) fn condition(input: &StatusInput<'_>, members: &[MemberStatus]) -> ConditionDraft {
     // Helm prints only this condition's message, and its rollback erases the others.
     let unready = |cause: ConditionDraft| draft(KIND, False, cause.reason, cause.message);
     let spec = &input.cluster.spec;
@@ -25,9 +20,6 @@ pub(super) fn condition(
     }
     if let Some(problem) = input.problem {
         return draft(KIND, False, "StepFailed", problem);
-    }
-    if notices.contains(&Notice::TlsChanging) {
-        return draft(KIND, False, Notice::TlsChanging.name(), Notice::TlsChanging.to_string());
     }
     if let Some(reason) = requested_stop(input) {
         return draft(KIND, True, reason.name(), "");

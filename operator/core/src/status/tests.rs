@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::*;
 
-use crate::crd::TlsMode;
+use crate::connection::ClientPort;
 use crate::observed::{
     ClusterFileState, Departure, Membership, NodePhase, ObservedClaim, ObservedMember,
     ObservedPeer, ObservedPod, ObservedSites,
@@ -49,7 +49,7 @@ fn status_is_stable() {
     let first = status_at(&cluster, &Plan::default(), 1_000);
     cluster.status = Some(first.clone());
     assert_eq!(status_at(&cluster, &Plan::default(), 900_000), first);
-    assert_eq!(first.endpoint.as_deref(), Some("http://db.apps.svc:8080"));
+    assert_eq!(first.endpoint.as_deref(), Some("https://db.apps.svc:8080"));
 }
 
 #[test]
@@ -202,7 +202,7 @@ fn starting_pod() -> ObservedPod {
         problem: None,
         scheduled: true,
         supports_live_config: true,
-        tls: TlsMode::Off,
+        client_port: ClientPort::default(),
     }
 }
 

@@ -258,7 +258,7 @@ fn one_node() -> ObservedState {
         problem: None,
         scheduled: true,
         supports_live_config: true,
-        tls: crd::TlsMode::Off,
+        client_port: kvs_operator_core::connection::ClientPort::default(),
     };
     let member = ObservedMember {
         node: uuid::Uuid::max(),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kvs_operator_core::crd::{Mode, Retain, TlsMode};
+use kvs_operator_core::crd::{Mode, Retain, Tls};
 use kvs_operator_core::desired::DesiredState;
 use kvs_operator_core::names::Names;
 use kvs_operator_core::plan::{Plan, plan};
@@ -35,7 +35,7 @@ pub(crate) fn desired() -> DesiredState {
         claim_template: String::new(),
         retain: Retain::Retain,
         canary: None,
-        tls: TlsMode::Off,
+        tls: Tls::default(),
         check_override: None,
         replace: None,
         start_empty: None,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use kvs_operator_core::crd::TlsMode;
+use kvs_operator_core::connection::ClientPort;
 use kvs_operator_core::desired::DesiredState;
 use kvs_operator_core::observed::{
     ClusterFileState, ObservedClaim, ObservedKeyring, ObservedPod, ObservedRestorePod,
@@ -221,6 +221,8 @@ impl World {
             node_problems: self.disk_problems(),
             lacks_monitor_kind: false,
             copied_edge: None,
+            connection_since: UnixMillis(0),
+            missing_certificate: None,
             restore_pod: self.restore_pod.as_ref().map(observed_restore_pod),
             in_endpoints: self.in_endpoints().collect(),
             fenced: self.fenced.clone(),
@@ -255,7 +257,7 @@ impl World {
             problem: problem.map(str::to_owned),
             scheduled,
             supports_live_config: true,
-            tls: TlsMode::Off,
+            client_port: ClientPort::default(),
         }
     }
 

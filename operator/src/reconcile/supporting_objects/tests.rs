@@ -6,6 +6,7 @@ use http::{Method, Request, StatusCode};
 use k8s_openapi::api::core::v1::Service;
 use kube::client::Body;
 use kube::runtime::watcher::Event;
+use kvs_operator_core::connection::Connection;
 use kvs_operator_core::crd::KvsCluster;
 use kvs_operator_core::observed::ObservedState;
 
@@ -109,6 +110,8 @@ fn new_cluster() -> Snapshot {
         claims: Vec::new(),
         invitation_problem: None,
         backup_claim_problem: None,
+        certificates: BTreeMap::new(),
+        connection: Connection::default(),
     }
 }
 

@@ -1,4 +1,5 @@
 use super::*;
+use crate::crd::TlsMode;
 
 /// A rollout that is stuck at its first pod, while a lower pod was recreated.
 fn stuck(problem: Option<&str>) -> ObservedState {
@@ -83,6 +84,25 @@ fn rollout_evicts_the_highest_pod_once_nodes_are_in_sync() {
     assert!(plan(&DesiredState { check_override: without, ..desired(3) }, &apart).step.is_some());
     let expired = Some((crate::crd::SafetyCheck::Sync, UnixMillis(NOW)));
     assert!(plan(&DesiredState { check_override: expired, ..desired(3) }, &apart).step.is_none());
+}
+
+#[test]
+fn a_pod_keeps_what_clients_use_until_they_have_the_new_connection() {
+    let own = || Tls::default();
+    let plain = || Tls { allow_plain_http: Some(true), ..own() };
+    let given = || Tls { mode: TlsMode::Secret, secret_name: Some("web".into()), ..own() };
+    for (old, tls, waits) in
+        [(own(), plain(), false), (plain(), own(), true), (own(), given(), true)]
+    {
+        let (desired, mut observed) = (DesiredState { tls, ..desired(3) }, rolling(3));
+        observed.pods.values_mut().for_each(|pod| pod.client_port = ClientPort::of(&old));
+        assert_eq!(blocked(&plan(&desired, &observed)) == ["ClientsUpdating"], waits);
+        observed.connection_since = UnixMillis(NOW - 180_000);
+        assert!(matches!(plan(&desired, &observed).step, Some(Step::EvictPod { ordinal: 2, .. })));
+    }
+    let unissued = ObservedState { missing_certificate: Some("web".into()), ..rolling(3) };
+    let desired = DesiredState { tls: given(), ..desired(3) };
+    assert_eq!(blocked(&plan(&desired, &unissued)), ["CertificateMissing"]);
 }
 
 /// A rollout in progress, and the machine of the last pod is gone.

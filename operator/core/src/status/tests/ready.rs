@@ -63,18 +63,21 @@ fn a_cluster_with_a_fenced_node_is_ready_unless_that_blocks_a_rollout() {
 }
 
 #[test]
-fn a_change_of_the_scheme_is_announced_and_degrades_a_canary() {
-    for (old, new) in [(TlsMode::Off, TlsMode::Secret), (TlsMode::Secret, TlsMode::Off)] {
+fn plain_http_that_nobody_has_chosen_is_named_and_fails_no_release() {
+    for (tls, version, notice) in [
+        (json!({ "mode": "Off" }), "0.5.0", Some("PlainHttp")),
+        (json!({ "mode": "Off", "allowPlainHttp": true }), "0.5.0", None),
+        (json!({}), "0.5.0", Some("TlsUnavailable")),
+        (json!({}), "0.6.0", None),
+    ] {
         let (mut cluster, mut observed) = (cluster(), serving());
-        cluster.spec.tls.mode = new;
-        observed.pods.values_mut().for_each(|pod| pod.tls = old);
-        let planned = forecast::forecast(&DesiredState::new(&cluster, "new"), &observed);
-        assert!(planned.notices.concat().contains("requests fail until"));
-
-        observed.pods.get_mut(&2).unwrap().tls = new;
-        let mixed = status(&input(&cluster, &observed, &at_canary()));
-        assert_eq!(condition(&mixed, "Degraded"), ("True".into(), "TlsChanging".into()));
-        assert_eq!(condition(&mixed, "Ready").0, "False");
+        cluster.spec.tls = serde_json::from_value(tls).unwrap();
+        observed.members.values_mut().for_each(|member| member.version = Some(version.into()));
+        let status = status(&input(&cluster, &observed, &Plan::default()));
+        let found = status.conditions.iter().find(|one| one.type_ == one.reason);
+        assert_eq!(found.map(|one| one.type_.as_str()), notice);
+        assert_eq!(condition(&status, "Ready").0, "True");
+        assert_eq!(condition(&status, "Degraded").0, "False");
     }
 }
 
