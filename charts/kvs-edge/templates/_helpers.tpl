@@ -31,7 +31,7 @@ allow_anonymous_read: true
 
 {{- define "edge.config" -}}
 {{- $managed := include "edge.managedSettings" . | fromYaml }}
-{{- range concat (keys $managed) (list "node_id" "data_dir" "advertise_address" "tls") }}
+{{- range concat (keys $managed) (list "node_id" "data_dir" "advertise_address" "tls" "allow_plain_http") }}
 {{- if hasKey $.Values.config . }}
 {{- fail (printf "config.%s is managed by the chart: remove it" .) }}
 {{- end }}

@@ -50,6 +50,10 @@ spec:
         # With an IPv6 address here, the node also listens on IPv6.
         - name: KVS__ADVERTISE_ADDRESS
           valueFrom: { fieldRef: { fieldPath: status.podIP } }
+        # Readers need no token, and the Service keeps their requests on this machine. They could not verify a certificate either,
+        # since each machine has a store and a CA of its own. Unlike a setting in the file, this also suits an image of 0.5.
+        - name: KVS_ALLOW_PLAIN_HTTP
+          value: "true"
         ports:
         - { name: client, containerPort: 8080, protocol: TCP }
         startupProbe:
