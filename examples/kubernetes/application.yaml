@@ -40,10 +40,8 @@ spec:
         - name: orders
           image: orders:1
           securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
-          env:
-            - name: KVS_SERVER
-              value: http://db.default.svc:8080
-          # Send it as `Authorization: Bearer …`. Kubernetes renews it before it expires: read the file again.
+          # The libraries and `kvs` find the files token, url and ca.crt here. Other clients must read them again, since
+          # Kubernetes renews the token before it expires.
           volumeMounts:
             - { name: kvs-token, mountPath: /var/run/kvs, readOnly: true }
       volumes:
@@ -51,3 +49,4 @@ spec:
           projected:
             sources:
               - serviceAccountToken: { audience: kvs, expirationSeconds: 3600, path: token }
+              - configMap: { name: db-connection }

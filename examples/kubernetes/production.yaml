@@ -1,5 +1,5 @@
-# Five nodes on different machines and zones, with TLS, resources, disks that are kept, and a canary for changes.
-# It needs the StorageClass fast, the Secret orders-tls, and machines with the label of their zone.
+# Five nodes on different machines and zones, with resources, disks that are kept, and a canary for changes.
+# It needs the StorageClass fast and machines with the label of their zone.
 apiVersion: kvs.kalzu.dev/v1alpha1
 kind: KvsCluster
 metadata:
@@ -27,10 +27,6 @@ spec:
     block_cache: 1GiB
     limits:
       value_size: 4MiB
-  tls:
-    mode: Secret
-    # With tls.crt and tls.key, as cert-manager creates it.
-    secretName: orders-tls
   rollout:
     # A change is applied to one pod, and to the others after `kubectl kvs promote`.
     canary: 1

@@ -41,7 +41,7 @@ spec:
       image: curlimages/curl
       securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
       command: [sleep, infinity]
-      # curl -H "Authorization: Bearer $(cat /kvs/token)" http://db:8080/kv/shop/lamp
+      # curl --cacert /kvs/ca.crt -H "Authorization: Bearer $(cat /kvs/token)" "$(cat /kvs/url)/kv/shop/lamp"
       volumeMounts:
         - { name: kvs, mountPath: /kvs, readOnly: true }
   volumes:
@@ -49,3 +49,5 @@ spec:
       projected:
         sources:
           - serviceAccountToken: { audience: kvs, path: token, expirationSeconds: 3600 }
+          # The files url and ca.crt.
+          - configMap: { name: db-connection }

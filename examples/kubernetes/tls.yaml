@@ -1,4 +1,4 @@
-# TLS for clients, with a certificate from cert-manager for the names that clients use. Without cert-manager:
+# A certificate from cert-manager for the names that clients use, instead of those of the store's own CA. Without cert-manager:
 # kubectl create secret tls db-tls --cert=tls.crt --key=tls.key
 apiVersion: kvs.kalzu.dev/v1alpha1
 kind: KvsCluster

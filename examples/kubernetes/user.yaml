@@ -23,8 +23,7 @@ spec:
       image: curlimages/curl
       securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
       command: [sleep, infinity]
-      # curl -H "Authorization: Bearer $(cat /kvs/token)" "$(cat /kvs/url)/kv/shop/lamp"
-      # With TLS and an authority of your own: --cacert /kvs/ca.crt
+      # curl --cacert /kvs/ca.crt -H "Authorization: Bearer $(cat /kvs/token)" "$(cat /kvs/url)/kv/shop/lamp"
       volumeMounts:
         - { name: kvs, mountPath: /kvs, readOnly: true }
   volumes:
