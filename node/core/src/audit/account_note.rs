@@ -3,8 +3,6 @@
 //! An entry has only the hash of the account's key, and earlier releases must be able to verify it. So a note is stored
 //! beside it. The hash proves the key in the note, but not its other fields.
 
-mod edges;
-
 use serde::{Deserialize, Serialize};
 use uuid::{Uuid, Variant};
 
@@ -12,6 +10,7 @@ use crate::account::{AccountPath, AccountRecord, Directory, Revoked, User};
 use crate::clock::UnixMillis;
 use crate::id::{GroupId, TokenId, UserId};
 use crate::key::Key;
+use crate::record_kind::RecordKind;
 use crate::scope::ScopeSet;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,6 +52,11 @@ impl AccountNote {
         Some(Self { key: key.to_string(), user, change })
     }
 
+    /// A note about the terms of an edge or an enrolment, whose layout a later layer owns.
+    pub fn of_terms(key: &Key, change: String) -> Self {
+        Self { key: key.to_string(), user: None, change }
+    }
+
     /// The account in words, such as `user ann in group ops`.
     pub fn account(&self, names: &AccountNames<'_>) -> Option<String> {
         let user = |id: UserId| names.user(id).unwrap_or_else(|| id.to_string());
@@ -60,10 +64,15 @@ impl AccountNote {
             Some(owner) => format!("token {id} of user {}", user(owner)),
             None => format!("token {id}"),
         };
-        if let Some((kind, id)) = edges::subject(&self.key) {
-            return Some(format!("{kind} {}", user(id)));
+        let key = Key::system(&self.key).ok()?;
+        let with_user =
+            |kind| Some(format!("{kind} {}", user(key.segments().nth(2)?.parse().ok()?)));
+        match RecordKind::of_key(&key) {
+            RecordKind::Edge => return with_user("edge"),
+            RecordKind::Enrolment => return with_user("enrolment"),
+            _ => {}
         }
-        Some(match AccountPath::parse(&Key::system(&self.key).ok()?)? {
+        Some(match AccountPath::parse(&key)? {
             AccountPath::User(name) => format!("user {name}"),
             AccountPath::Group(name) => format!("group {name}"),
             AccountPath::Membership(group, member) => {

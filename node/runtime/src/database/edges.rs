@@ -1,5 +1,6 @@
 //! What a store knows as an edge and as a hub. It is kept in system records, and here in memory.
 
+mod change;
 mod known;
 mod record;
 mod routes;
@@ -19,6 +20,7 @@ use kvs_storage::store::{Read, StoreError, rows};
 use kvs_storage::writer::{CommitObserver, Outcome};
 use tokio::sync::{Mutex, MutexGuard, watch};
 
+pub(super) use self::change::describe_change;
 pub use self::known::{KnownEdges, Received};
 use self::record::FOLDER;
 pub use self::record::{EdgeRecord, OwnMirror, StoredReport};

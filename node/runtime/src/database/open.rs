@@ -24,7 +24,7 @@ use kvs_system::time::{Clock, monotonic};
 use tokio::sync::watch;
 
 use super::deployments::Deployments;
-use super::edges::Edges;
+use super::edges::{Edges, describe_change};
 use super::roll_calls::RollCalls;
 use super::schemas::Schemas;
 use super::{Database, Lifecycle, Pools, disk_monitor, tasks, usage};
@@ -204,7 +204,7 @@ fn applier(
     if !settings.tamper_logging_enabled {
         return Ok(applier);
     }
-    Ok(applier.audited(Appender::open(store)?))
+    Ok(applier.audited(Appender::open(store)?, describe_change))
 }
 
 fn revision_limits(settings: &Settings) -> RevisionLimits {

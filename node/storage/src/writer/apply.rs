@@ -88,7 +88,11 @@ pub struct Applier {
     spare_batch: Batch,
     /// `None` while the tamper-evident log is disabled.
     audit: Option<Appender>,
+    describe_terms: DescribeTerms,
 }
+
+/// Says how the second version of the terms of an edge or an enrolment differs from the first.
+type DescribeTerms = fn(Option<&Version>, &Version) -> Option<String>;
 
 /// A group of writes while it is applied.
 struct Group<'a> {
@@ -134,13 +138,14 @@ impl Applier {
             chunk: BytesMut::new(),
             spare_batch: Batch::default(),
             audit: None,
+            describe_terms: |_, _| None,
         }
     }
 
     /// Also writes the tamper-evident log.
     #[must_use]
-    pub fn audited(self, audit: Appender) -> Self {
-        Self { audit: Some(audit), ..self }
+    pub fn audited(self, audit: Appender, describe_terms: DescribeTerms) -> Self {
+        Self { audit: Some(audit), describe_terms, ..self }
     }
 
     /// Also keeps these quotas and their use up to date.
@@ -448,7 +453,7 @@ impl Applier {
                 self.clock = HybridClock::after(self.clock.last().max(version.timestamp));
                 let Version { uuid, timestamp, expires_at, .. } = version;
                 let receipt = Receipt { uuid, timestamp, created: absence.is_some(), expires_at };
-                group.note_account(&write.record, current.as_ref(), &version);
+                group.note_account(&write.record, current.as_ref(), &version, self.describe_terms);
                 let replaced = current.zip(superseded);
                 let current = self.stage_version(group, &write.record, &key, &version, replaced);
                 if version.origin == self.origin {

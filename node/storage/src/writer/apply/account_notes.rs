@@ -2,11 +2,12 @@
 
 use kvs_core::account::{self, AccountPath, AccountRecord};
 use kvs_core::audit::AccountNote;
+use kvs_core::record_kind::RecordKind;
 use kvs_core::{Body, Key, Kind, RecordId, Version};
 use uuid::Uuid;
 
-use super::Group;
 use super::staging::Current;
+use super::{DescribeTerms, Group};
 use crate::audit_log::{json, layout};
 use crate::store::Column;
 
@@ -17,17 +18,21 @@ impl Group<'_> {
         record: &RecordId,
         current: Option<&Current>,
         version: &Version,
+        describe_terms: DescribeTerms,
     ) {
         let Some(audit) = &self.audit else { return };
         let key = &record.key;
         if record.kind != Kind::Value || !key.is_system() {
             return;
         }
+        if matches!(RecordKind::of_key(key), RecordKind::Edge | RecordKind::Enrolment)
+            && let Some(change) =
+                describe_terms(current.and_then(Current::version).as_ref(), version)
+        {
+            let note = AccountNote::of_terms(key, change);
+            self.batch.put(Column::Audit, &layout::note(audit.size()), &json(&note));
+        }
         if AccountPath::parse(key).is_none() {
-            let before = || current.and_then(Current::version);
-            if let Some(note) = AccountNote::of_edge(key, before, version) {
-                self.batch.put(Column::Audit, &layout::note(audit.size()), &json(&note));
-            }
             return;
         }
         let before = current.and_then(Current::version).and_then(|old| account_in(key, &old));
