@@ -8,7 +8,7 @@
 //! _system/tokens/TOKEN ID                a token's properties, not the token itself
 //! _system/keys/KEY ID                    a signing key for tokens
 //! _system/revoked/tokens/TOKEN ID/UNTIL  the token is revoked; it expires before UNTIL
-//! _system/revoked/users/USER ID          the user is deleted, for ever
+//! _system/revoked/users/USER ID          the user is deleted, for ever; since 0.6, the body says who that was
 //! _system/revoked/keys/KEY ID            the signing key is revoked, for ever
 //! ```
 //!
@@ -21,7 +21,7 @@
 //! again gets a new id, so it inherits neither keys nor memberships.
 //!
 //! **Revocations only accumulate**, although the last write wins. The key of a revocation has all
-//! its content and the body is always the same, so it does not matter which version wins. No
+//! that it ends, so it does not matter which version wins. No
 //! operation deletes one. A revocation that ends has its end in the key and expires then; readers
 //! only look at the key, and even a tombstone counts as a revocation ([`Revocation::is_in_force`]).
 //! Deleting a user deletes the record *and* revokes the id: if the record comes back, as by a concurrent edit before

@@ -208,6 +208,9 @@ pub struct RevokedTokens {
     /// The users of tokens that stay valid although they may descend from these. Releases before 0.6 have not recorded
     /// with which token another was created.
     pub issued_for: Vec<String>,
+    /// The ids of deleted users who had the same name, and whose descendants stay valid. Such an id can take the place of the name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub namesakes: Vec<Uuid>,
 }
 
 /// A credential that ends with a revoked token.

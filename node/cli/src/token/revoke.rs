@@ -22,7 +22,7 @@ pub(super) struct Revoke {
     #[arg(required_unless_present = "user")]
     id: Option<IdPrefix>,
 
-    /// Revoke all of this user's tokens, including unlisted ones
+    /// Revoke all of this user's tokens, including unlisted ones. A deleted user is given by name or ID
     #[arg(long, conflicts_with = "id")]
     user: Option<String>,
 
@@ -48,7 +48,13 @@ impl Revoke {
     }
 
     async fn revoke_all(&self, client: &Client, user: &str) -> CommandResult {
-        self.announce(client, client.preview_revocation_of(user).await).await?;
+        let preview = self.announce(client, client.preview_revocation_of(user).await).await?;
+        for id in preview.iter().flat_map(|ended| &ended.namesakes) {
+            output::notice(format_args!(
+                "A deleted user had this name before, and what they have created stays valid. To end that too, run \
+                 `kvs token revoke --user {id}`."
+            ));
+        }
         if self.dry_run {
             return Ok(());
         }

@@ -19,6 +19,8 @@ use crate::token::{Claims, TokenError, UnixSeconds, is_lasting};
 pub struct Directory {
     users: BTreeMap<Name, User>,
     names: BTreeMap<UserId, Name>,
+    /// Those that a release before 0.6 has deleted are only in `revoked`.
+    deleted: BTreeMap<UserId, User>,
     groups: BTreeMap<Name, Group>,
     members: BTreeSet<(UserId, GroupId)>,
     tokens: BTreeMap<TokenId, Token>,
@@ -60,7 +62,11 @@ impl Directory {
             AccountRecord::SigningKey(key) => {
                 self.keys.insert(key.kid.clone(), (timestamp, key));
             }
-            AccountRecord::Revocation(revocation) => self.revoke(&revocation),
+            // The removal has put the revocation in force.
+            AccountRecord::Revocation(_) => {}
+            AccountRecord::DeletedUser(user) => {
+                self.deleted.insert(user.id, user);
+            }
         }
     }
 
@@ -85,7 +91,12 @@ impl Directory {
             AccountPath::SigningKey(kid) => {
                 self.keys.remove(kid);
             }
-            AccountPath::Revocation(revocation) => self.revoke(revocation),
+            AccountPath::Revocation(revocation) => {
+                if let Revoked::User(user) = &revocation.what {
+                    self.deleted.remove(user);
+                }
+                self.revoke(revocation);
+            }
         }
     }
 
@@ -157,6 +168,11 @@ impl Directory {
     /// Every user who is not deleted, by name.
     pub fn users(&self, now: UnixMillis) -> impl Iterator<Item = &User> {
         self.users.keys().filter_map(move |name| self.user(name, now))
+    }
+
+    /// What the deleted users were last, with the scopes of their groups.
+    pub fn deleted_users(&self) -> impl Iterator<Item = &User> {
+        self.deleted.values()
     }
 
     pub fn groups(&self) -> impl Iterator<Item = &Group> {

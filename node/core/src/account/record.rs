@@ -111,6 +111,8 @@ pub enum AccountRecord {
     Token(Token),
     SigningKey(SigningKey),
     Revocation(Revocation),
+    /// The revocation of a user, with what the user was last. Its scopes include those of the user's groups.
+    DeletedUser(User),
 }
 
 #[derive(Debug, Error)]
@@ -152,6 +154,7 @@ impl AccountRecord {
             Self::Token(token) => AccountPath::Token(token.id),
             Self::SigningKey(key) => AccountPath::SigningKey(key.kid.clone()),
             Self::Revocation(revocation) => AccountPath::Revocation(revocation.clone()),
+            Self::DeletedUser(user) => AccountPath::Revocation(Revocation::user(user.id)),
         }
     }
 
@@ -168,7 +171,7 @@ impl AccountRecord {
 pub fn encode(record: &AccountRecord) -> Result<(Key, Vec<u8>), AccountRecordError> {
     let key = record.path().key()?;
     let body = match record {
-        AccountRecord::User(user) => write(user),
+        AccountRecord::User(user) | AccountRecord::DeletedUser(user) => write(user),
         AccountRecord::Group(group) => write(group),
         AccountRecord::Membership(membership) => write(membership),
         AccountRecord::Token(token) => write(token),
@@ -181,7 +184,7 @@ pub fn encode(record: &AccountRecord) -> Result<(Key, Vec<u8>), AccountRecordErr
     }
 }
 
-/// The body of a revocation is ignored.
+/// A revocation counts whatever its body is.
 pub fn decode(key: &Key, body: &[u8]) -> Result<AccountRecord, AccountRecordError> {
     let path =
         AccountPath::parse(key).ok_or_else(|| AccountRecordError::NotAnAccount(key.clone()))?;
@@ -191,7 +194,12 @@ pub fn decode(key: &Key, body: &[u8]) -> Result<AccountRecord, AccountRecordErro
         AccountPath::Membership(..) => AccountRecord::Membership(read(key, body)?),
         AccountPath::Token(_) => AccountRecord::Token(read(key, body)?),
         AccountPath::SigningKey(_) => AccountRecord::SigningKey(read(key, body)?),
-        AccountPath::Revocation(revocation) => AccountRecord::Revocation(revocation.clone()),
+        AccountPath::Revocation(revocation) => match read::<User>(key, body) {
+            Ok(user) if *revocation == Revocation::user(user.id) => {
+                AccountRecord::DeletedUser(user)
+            }
+            _ => AccountRecord::Revocation(revocation.clone()),
+        },
     };
     if record.path() == path { Ok(record) } else { Err(AccountRecordError::WrongKey(key.clone())) }
 }

@@ -119,7 +119,7 @@ fn records_have_the_documented_keys_and_bodies() {
 
 #[test]
 fn a_record_decodes_to_itself() {
-    for record in records() {
+    for record in records().into_iter().chain([AccountRecord::DeletedUser(alice(1, &["read"]))]) {
         let (key, body) = encode(&record).unwrap();
         assert_eq!(AccountPath::parse(&key), Some(record.path()));
         assert_eq!(decode(&key, &body).unwrap(), record);

@@ -31,7 +31,7 @@ impl AccountNote {
         before: Option<&AccountRecord>,
         after: Option<&AccountRecord>,
     ) -> Option<Self> {
-        use AccountRecord::{Group, Membership, Revocation, SigningKey, Token, User};
+        use AccountRecord::{DeletedUser, Group, Membership, Revocation, SigningKey, Token, User};
         let change = match (before, after) {
             (Some(Token(old)), Some(Token(new))) if old.last_used != new.last_used => return None,
             (Some(User(old)), Some(User(new))) if old.id == new.id => edited(old, new),
@@ -44,7 +44,7 @@ impl AccountNote {
             (_, Some(Token(new))) => created(&new.scopes),
             (_, Some(SigningKey(_))) => "created".to_owned(),
             (_, Some(Membership(_))) => "added".to_owned(),
-            (_, Some(Revocation(_))) => "revoked".to_owned(),
+            (_, Some(Revocation(_) | DeletedUser(_))) => "revoked".to_owned(),
             (Some(Membership(_)), None) => "removed".to_owned(),
             (_, None) => "deleted".to_owned(),
         };
@@ -118,7 +118,7 @@ impl AccountNames<'_> {
             return None;
         }
         let half = |id: TokenId| id.uuid().as_u64_pair().0;
-        self.directory.users(self.now).find(|user| {
+        self.directory.users(self.now).chain(self.directory.deleted_users()).find(|user| {
             let latest = self.directory.generation(user.id).revocation(user.id);
             matches!(latest.what(), Revoked::Token(id) if half(*id) == half(marker))
         })

@@ -162,6 +162,36 @@ async fn an_application_outlasts_the_person_who_has_set_it_up_unless_their_token
     node.stop().await;
 }
 
+#[tokio::test]
+async fn what_a_deleted_user_has_created_is_revoked_by_name_and_that_of_a_namesake_by_id() {
+    let node = SecuredNode::start().await;
+    node.user("till", &["read"]).await;
+    let lead = node.user("lead", &["read", "admin:tokens:*"]).await;
+    let mut created = Vec::new();
+    for scopes in [&["*"][..], &["read", "admin:tokens:create", "admin:resources:update"]] {
+        let ann = node.user("ann", scopes).await;
+        let token = token_of(node.call(&ann, "POST /api/tokens", r#"{"user":"till"}"#).await);
+        created.push((SecuredNode::claims(&ann).sub, token));
+        node.as_root("DELETE /api/users/ann", "").await.expect(204);
+        node.advance(Duration::from_secs(1));
+    }
+    let [(first, of_first), (_, of_second)] = &created[..] else { unreachable!() };
+    let node = node.restarted().await;
+    let by_id = format!("DELETE /api/users/{first}/tokens");
+    node.call(&lead, &by_id, "").await.assert_kind(403, "scope-not-held");
+
+    let result = node.as_root("DELETE /api/users/ann/tokens", "").await.expect(200).json();
+    assert_eq!(descendants(&result), ["token till"]);
+    assert_eq!(result["namesakes"], json!([first]));
+    node.call(of_second, "GET /api/whoami", "").await.assert_kind(401, "token-revoked");
+    node.call(of_first, "GET /api/whoami", "").await.expect(200);
+    node.as_root(&by_id, "").await.expect(200);
+    node.call(of_first, "GET /api/whoami", "").await.assert_kind(401, "token-revoked");
+    let again = node.as_root("DELETE /api/users/ann/tokens", "").await.expect(200).json();
+    assert_eq!(again["namesakes"], Value::Null);
+    node.stop().await;
+}
+
 /// Returns the token that a device gets for this login.
 async fn log_in(node: &SecuredNode, login: &Value) -> Option<String> {
     let response = node.call("", "POST /api/mirror/login", login.to_string()).await;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_core::account::{
-    AccountPath, AccountRecord, Ancestor, Directory, Group, GroupMembership, Name, Revocation,
-    Revoked, User, decode, encode, may_change,
+    AccountPath, AccountRecord, Ancestor, Directory, Group, GroupMembership, Name, Revoked, User,
+    decode, encode, may_change,
 };
 use kvs_core::audit::Subject;
 use kvs_core::decide::{Condition, Expiry, Rejection};
@@ -191,19 +191,21 @@ impl AccountAdmin<'_> {
         }
     }
 
-    /// Deletes a user permanently. Their ID is revoked, and with it all of their tokens.
+    /// Deletes a user permanently. Their ID is revoked, and with it all of their tokens. The revocation keeps their name and
+    /// scopes, so that what they have created can still be revoked.
     ///
     /// # Errors
     ///
     /// The user does not exist, or has a scope that the caller lacks.
     pub async fn delete_user(&self, name: &Name) -> Result<(), AccountError> {
         let (version, user) = self.user_record(name).await?;
-        let revocation = AccountRecord::Revocation(Revocation::user(user.id));
+        let scopes = self.reach_of(&user);
+        may_change(&self.scopes, &scopes, &ScopeSet::EMPTY)?;
+        let revocation = AccountRecord::DeletedUser(User { scopes, ..user.clone() });
         let mut writes = vec![
             put(&revocation, Condition::Always, self.node.database().now())?,
             delete_account(&AccountPath::User(name.clone()), version)?,
         ];
-        may_change(&self.scopes, &self.reach_of(&user), &ScopeSet::EMPTY)?;
         for group in self.node.database().authenticator().directory().groups_of(user.id) {
             writes.push(delete(&AccountPath::Membership(group.id, user.id))?);
         }

@@ -8,10 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_client::{Descendant, RevokedTokens};
-use kvs_core::account::{AccountPath, AccountRecord, Name, Revocation, Revoked, Token, may_change};
+use kvs_core::account::{
+    AccountPath, AccountRecord, Directory, Name, Revocation, Revoked, Token, may_change,
+};
 use kvs_core::decide::Condition;
 use kvs_core::token::UnixSeconds;
-use kvs_core::{Right, Scope, ScopeSet, TokenId, UserId};
+use kvs_core::{Right, Scope, ScopeSet, TokenId, UnixMillis, UserId};
+use uuid::Uuid;
 
 use super::change::{delete, find_user, put};
 use super::credentials::{Credential, Credentials, Kind, read_credentials};
@@ -56,26 +59,30 @@ impl AccountAdmin<'_> {
     }
 
     /// Plans to revoke all tokens and secrets of a user, and all that the user has created, with whatever credentials.
+    /// The user may be [deleted](deleted_user).
     ///
     /// # Errors
     ///
-    /// The user does not exist, or has a scope that the caller lacks, or a descendant has.
+    /// The user has never existed, or has a scope that the caller lacks, or a descendant has.
     pub fn plan_revocation_of_user(&self, name: &Name) -> Result<RevocationPlan, AccountError> {
-        let database = self.node.database();
-        let user = find_user(&database.authenticator().directory(), name, database.now())?.clone();
-        if self.user != Some(user.id) {
-            may_change(&self.scopes, &self.reach_of(&user), &ScopeSet::EMPTY)?;
+        let (database, now) = (self.node.database(), self.node.database().now());
+        let present = find_user(&database.authenticator().directory(), name, now).cloned();
+        let (user, scopes) = match present {
+            Ok(user) => (user.id, self.reach_of(&user)),
+            Err(unknown) => {
+                deleted_user(&database.authenticator().directory(), name, now).ok_or(unknown)?
+            }
+        };
+        if self.user != Some(user) {
+            may_change(&self.scopes, &scopes, &ScopeSet::EMPTY)?;
         }
         read_credentials(database, |known| {
-            let ended = known.ending_with(known.select(|one| {
-                one.user == user.id
-                    || one.via.iter().any(|ancestor| ancestor.user == user.id)
-                    || matches!(one.kind, Kind::Token(token) if token.issued_by == user.id)
-            }));
-            let own = known.directory.tokens(known.now).filter(|token| token.user == user.id);
+            let ended = ending_with_user(known, user);
+            let own = known.directory.tokens(known.now).filter(|token| token.user == user);
             let own: BTreeSet<_> = own.map(|token| token.id).collect();
-            let summary = self.summarize(known, Some(user.id), &ended, &own)?;
-            Ok(RevocationPlan { summary, user: Some(user.id), ids: ended.into_iter().collect() })
+            let mut summary = self.summarize(known, Some(user), &ended, &own)?;
+            summary.namesakes = namesakes(known, name, user);
+            Ok(RevocationPlan { summary, user: Some(user), ids: ended.into_iter().collect() })
         })
     }
 
@@ -175,7 +182,8 @@ impl AccountAdmin<'_> {
         }
         descendants.sort_by(|one, other| one.user.cmp(&other.user));
         let revoked = named.iter().copied().map(TokenId::uuid).collect();
-        Ok(RevokedTokens { revoked, descendants, issued_for: untraceable(known, ended) })
+        let issued_for = untraceable(known, ended);
+        Ok(RevokedTokens { revoked, descendants, issued_for, namesakes: Vec::new() })
     }
 }
 
@@ -190,6 +198,40 @@ pub(super) async fn end_orphans(node: &Arc<Node>) -> Result<(), AccountError> {
         )
     });
     AccountAdmin::for_node(node).revoke_ids(&Vec::from_iter(ended)).await
+}
+
+/// The id and the scopes of the last deleted user with this name, or else of the deleted user whose id it is. Releases before
+/// 0.6 have kept only the id, so such a user may have had any scope.
+fn deleted_user(directory: &Directory, name: &Name, now: UnixMillis) -> Option<(UserId, ScopeSet)> {
+    let id = name.as_str().parse::<UserId>().ok();
+    let matching =
+        directory.deleted_users().filter(|user| user.name == *name || Some(user.id) == id);
+    match matching.max_by_key(|user| user.created_at) {
+        Some(user) => Some((user.id, user.scopes.clone())),
+        None => id
+            .filter(|id| directory.is_revoked(&Revoked::User(*id), now))
+            .map(|id| (id, ScopeSet::everything())),
+    }
+}
+
+/// The credentials of a user, and all that the user has created.
+fn ending_with_user(known: Credentials<'_>, user: UserId) -> BTreeSet<TokenId> {
+    known.ending_with(known.select(|one| {
+        one.user == user
+            || one.via.iter().any(|ancestor| ancestor.user == user)
+            || matches!(one.kind, Kind::Token(token) if token.issued_by == user)
+    }))
+}
+
+/// The other users who had this name, and have created something that still works. They may be other people, whose
+/// applications must not stop for the fault of `user`.
+fn namesakes(known: Credentials<'_>, name: &Name, user: UserId) -> Vec<Uuid> {
+    let has_descendants = |id: &UserId| {
+        let ended = ending_with_user(known, *id);
+        known.all().any(|one| ended.contains(&one.id) && describe(known, one).is_some())
+    };
+    let others = known.directory.deleted_users().filter(|it| it.name == *name && it.id != user);
+    others.map(|other| other.id).filter(has_descendants).map(UserId::uuid).collect()
 }
 
 /// A credential with its scopes. `None` if it does not work anyway, or if the secret of its device stands for it.

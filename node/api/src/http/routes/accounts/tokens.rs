@@ -159,7 +159,9 @@ pub(crate) fn describe_revoke_all(operation: Description) -> Description {
     let revoked = "The tokens were revoked, including those that this node has no record of, and \
                    those that other nodes create before they receive the revocation.";
     acks::describe_without_default(operation)
-        .summary("Revokes all tokens of a user, and all that the user has created")
+        .summary(
+            "Revokes all tokens of a present or deleted user, and all that the user has created",
+        )
         .details(DESCENDANTS)
         .query("dry_run", switch(), DRY_RUN)
         .answers::<RevokedTokens>(200, revoked)
