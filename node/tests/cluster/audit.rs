@@ -46,6 +46,31 @@ async fn any_node_lists_the_changes_at_all_sites_and_names_a_member_that_does_no
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_log_of_a_former_member_fails_only_the_list_of_a_key_that_it_has_changed_last() {
+    let site = Site::new();
+    let homes = site.cluster::<2>("");
+    let [first, second] = homes.each_ref().map(Home::start);
+    all_ready(&[&first, &second]).await;
+    all_connected(&[&first, &second]).await;
+    first.put("limit", "1").await;
+    second.put("limit", "2").await;
+    homes[1].run(["cluster", "remove", "node2", "--yes"]);
+    let has_left = async || {
+        let listed = homes[0].attempt(["audit", "list"]);
+        listed.status.success()
+            && String::from_utf8_lossy(&listed.stderr).contains("former members")
+    };
+    wait::until("the other node is a former member", has_left).await;
+    let list = |key| {
+        let listed = homes[0].attempt(["audit", "list", "--json", "--key", key]);
+        (listed.status.code(), lines(&listed.stdout).len())
+    };
+    assert_eq!([list("limit"), list("unused")], [(Some(1), 1), (Some(0), 0)]);
+    first.put("limit", "3").await;
+    assert_eq!(list("limit"), (Some(0), 2));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn roll_calls_are_in_no_backup_and_in_no_audit_log() {
     let site = Site::new();
     let homes = site.cluster::<2>("");

@@ -27,6 +27,10 @@ pub struct AuditPage {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[cfg_attr(feature = "openapi", schema(value_type = BTreeMap<String, String>))]
     pub former_members: BTreeMap<Uuid, String>,
+    /// With `key`: the id of its current value or tombstone on the node that answers. If no member lists an entry with this
+    /// `uuid`, the logs cannot tell who has changed the key last.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_change: Option<Uuid>,
 }
 
 /// The response of `GET /api/audit/head`: the last signed state of the log.

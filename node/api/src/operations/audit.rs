@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use kvs_client::AuditPage;
+use kvs_core::Key;
 use kvs_core::members::MemberState;
 use kvs_runtime::audit::page::EntryQuery;
 use kvs_runtime::cluster::audit_entries::{self, NotListed};
@@ -22,6 +23,12 @@ pub(crate) async fn page(
         Some(cluster) => Some(cluster.engine.status().await.ok_or(Error::Stopping)?),
         None => None,
     };
+    // This precedes the page, which therefore has the entry if this log has it.
+    let current = match wanted.key.as_deref().map(Key::client) {
+        // The log must be readable although the value is damaged.
+        Some(Ok(key)) => database.value(&key).await.unwrap_or_default(),
+        _ => None,
+    };
     // A node has a log before it is a member, and without a cluster.
     let other = member.filter(|name| *name != me.to_string() && *name != own_name);
     let mut page = match (other, cluster.zip(status.as_ref())) {
@@ -32,6 +39,7 @@ pub(crate) async fn page(
         }
         (Some(name), None) => return Err(NotForgotten::Unknown(name.to_owned()).into()),
     };
+    page.last_change = current.map(|version| version.uuid.uuid());
     page.members = BTreeMap::from([(me.uuid(), own_name)]);
     for other in status.iter().flat_map(|it| it.members.iter()).filter(|it| it.node != me) {
         let is_present = other.state == MemberState::Joined;

@@ -65,7 +65,7 @@ impl PageReader<'_> {
         }
         let next = (sequence < size).then_some(sequence);
         let (members, former_members) = (BTreeMap::new(), BTreeMap::new());
-        Ok(AuditPage { head, entries, next, absent, members, former_members })
+        Ok(AuditPage { head, entries, next, absent, members, former_members, last_change: None })
     }
 
     /// The hashes of a key in the log: one for its value and one for its metadata.

@@ -21,7 +21,8 @@ const HEADING: [&str; 9] =
 
 /// List the entries in the logs of all members, oldest first.
 ///
-/// If a member does not answer, the command lists the entries of the others, names that member, and exits with 1.
+/// If a member does not answer, the command lists the entries of the others, names that member, and exits with 1. So
+/// it does if no log has the last change of --key any more.
 #[derive(Debug, Args)]
 pub(super) struct List {
     /// List only entries about this key
@@ -55,6 +56,8 @@ struct Log {
     size: Option<u64>,
     entries: VecDeque<AuditEntry>,
     absent: u64,
+    /// The last change of the key, until an entry of this log has it.
+    awaited: Option<Uuid>,
     has_failed: bool,
 }
 
@@ -76,7 +79,14 @@ impl List {
                 "{absent} of the entries of {name} are not listed, since their archives were deleted or moved"
             ));
         }
+        // Logs of former members and deleted archives never return, so they fail only a list that they leave without its answer.
+        let is_whole = self.node.is_none() && self.from.is_none() && self.limit.is_none();
+        let lacks_answer =
+            is_whole && printed.is_ok() && logs.iter().all(|log| log.awaited.is_some());
         match logs.iter().filter(|log| log.has_failed).count() {
+            0 if lacks_answer => Err(Failure::new(
+                "the list is incomplete: no log of a present member has the last change of this key",
+            )),
             0 => printed,
             failed => Err(Failure::new(format!(
                 "the list is incomplete: it lacks entries of {}",
@@ -104,6 +114,7 @@ impl List {
                 node: (!page.members.is_empty()).then(|| node.to_string()),
                 ..options.clone()
             }),
+            awaited: page.last_change,
             ..Log::default()
         };
         let mut logs = vec![log(own)];
@@ -160,6 +171,7 @@ impl Log {
         let size = *self.size.get_or_insert(page.head.size);
         let rest = self.next.take().zip(page.next.filter(|next| *next < size));
         self.next = rest.map(|(options, from)| AuditOptions { from: Some(from), ..options });
+        self.awaited.take_if(|id| page.entries.iter().any(|entry| entry.uuid == Some(*id)));
         self.entries.extend(page.entries);
         self.absent += page.absent;
     }
