@@ -82,8 +82,14 @@ fn round_trip(recipients: &str) {
     let output =
         stdout(&with_key(machine.kvs(["backup", "verify", &file]), &endpoint).assert().success());
     assert!(output.contains("is valid: 46 records"), "{output}");
+    // The node replaces its record of ended access before it stops, and reads it back when it starts.
+    for key in ["k/1", "k/2"] {
+        machine.run(["chmod", "cdwr--------", key, "--server", &url]);
+        machine.run(["restart", "node1"]);
+    }
     let restore = ["backup", "restore", &file, "--data-dir", "data-node2"];
-    with_key(machine.kvs(restore), &endpoint).assert().success();
+    let report = stdout(&with_key(machine.kvs(restore), &endpoint).assert().success());
+    assert!(report.contains("the mode of k/1, the mode of k/2"), "{report}");
     let export = |url: &str| stdout(&machine.kvs(["export", "--server", url]).assert().success());
     let before = export(&url);
     let second = machine.start("node2");
