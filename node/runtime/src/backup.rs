@@ -89,6 +89,8 @@ struct State {
     target_fault: Option<BackupFailure>,
     /// Why the record of ended access is not current.
     record_fault: Option<BackupFailure>,
+    /// Why the last daily backup had no room, until the store has a current backup or another schedule.
+    skipped: Option<BackupFailure>,
     made: u64,
     failed: u64,
 }
@@ -139,6 +141,10 @@ impl Backups {
         let changed = self.plan.borrow().changed_to(new)?;
         if let Some(plan) = changed {
             self.plan.send_replace(plan);
+            let mut state = self.lock();
+            if state.skipped.is_some() {
+                state.timetable.retry_now();
+            }
         }
         // The schedule is last, so that its first backup has the new target and recipients.
         self.reschedule(new);
@@ -147,7 +153,9 @@ impl Backups {
 
     /// Applies a changed schedule.
     pub fn reschedule(&self, settings: &Settings) {
-        self.lock().timetable.set_schedule(schedule_of(settings));
+        let (schedule, mut state) = (schedule_of(settings), self.lock());
+        state.skipped.take_if(|_| schedule != BackupSchedule::Daily);
+        state.timetable.set_schedule(schedule);
     }
 
     /// Running, scheduled and past backups.
@@ -163,7 +171,8 @@ impl Backups {
             BackupSchedule::At(times) => Some(times.to_string()),
         };
         // An earlier failure must not hide why the node has a problem now.
-        let fault = state.target_fault.as_ref().or(state.record_fault.as_ref());
+        let fault =
+            state.target_fault.as_ref().or(state.record_fault.as_ref()).or(state.skipped.as_ref());
         let failure = state.last_failure.as_ref();
         let last_failure =
             if state.timetable.is_failing() { failure } else { fault.or(failure) }.cloned();
@@ -184,6 +193,11 @@ impl Backups {
     /// Whether the last backup failed.
     pub fn is_failing(&self) -> bool {
         self.lock().timetable.is_failing()
+    }
+
+    /// Whether the last daily backup did not fit into its part of the disk.
+    pub fn lacks_room(&self) -> bool {
+        self.lock().skipped.is_some()
     }
 
     /// Whether a scheduled backup has long been unable to begin.

@@ -22,7 +22,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Create, verify and restore backups of a node.
 ///
 /// A node creates a backup in its `backup_target` on each day on which its store has changed, unless it is an edge or has
-/// another `backup_schedule`. It keeps its newest seven, and those within `backup_retention`. A backup
+/// another `backup_schedule`. It keeps its newest seven, and those within `backup_retention`. On the store's own
+/// disk, it keeps only the daily ones that fit into a quarter of it. A backup
 /// contains all of the node's data, including history. It does not contain the cluster file, without which the restored
 /// tokens are invalid. If `backup_recipients` is set, backups are encrypted.
 #[derive(Debug, Args)]

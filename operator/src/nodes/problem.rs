@@ -61,7 +61,9 @@ fn fault(duties: &Duties) -> Option<String> {
         | ProblemCode::CredentialExpiring
         | ProblemCode::CredentialExpired
         | ProblemCode::QuotaNearlyReached
-        | ProblemCode::ShareUsedUp => false,
+        | ProblemCode::ShareUsedUp
+        // A large store is not broken. The condition `BackedUp` reports that it has no backup.
+        | ProblemCode::BackupSkipped => false,
         // The mirror pauses while half of the nodes restart.
         ProblemCode::MirrorFailing => !lacks_peer,
         _ => one.is_own() && one.severity() != Severity::Note,
@@ -144,6 +146,7 @@ mod tests {
             ),
             (json!([mirror]), None, Some((Other, true))),
             (json!([own("backup-failed", "warning")]), None, Some((Other, true))),
+            (json!([own("backup-skipped", "warning")]), None, None),
             (json!([away, own("of-a-later-release", "warning")]), None, Some((Other, true))),
         ] {
             let idle = json!({ "node": Uuid::nil(), "version": "1", "draining": false });

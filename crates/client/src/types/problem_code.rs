@@ -46,6 +46,7 @@ codes! {
     StoreKept = "store-kept", Warning, Nothing;
     BackupFailed = "backup-failed", Warning, Nothing;
     BackupOverdue = "backup-overdue", Warning, Nothing;
+    BackupSkipped = "backup-skipped", Warning, Nothing;
 
     ClockWrong = "clock-wrong", Warning, Nothing;
     ClockJumped = "clock-jumped", Warning, Nothing;

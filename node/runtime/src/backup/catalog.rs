@@ -30,6 +30,8 @@ pub(super) struct Retention<'a> {
     pub(super) count: usize,
     /// So do all from this time on.
     pub(super) since: UnixMillis,
+    /// The backups that nobody has asked for. They displace no other, and if the new one is among them, it deletes no other.
+    pub(super) daily: &'a [BackupName],
     /// These are deleted nevertheless, to leave room for the store.
     pub(super) surplus: &'a [BackupName],
 }
@@ -221,22 +223,32 @@ fn expired(
     let listed = storage.list()?;
     let names = listed.iter().filter_map(|stored| BackupName::of_manifest(&stored.file));
     // Names of one node sort by time.
-    let mut earlier: BTreeSet<_> = names.filter(|name| name.is_of(node) && name < kept).collect();
+    let earlier: BTreeSet<_> = names.filter(|name| name.is_of(node) && name < kept).collect();
     let is_intact = |name: &BackupName| {
         let files = name.files();
         let own = listed.iter().filter(|stored| files.contains(&stored.file)).cloned().collect();
         find_among(storage, own).iter().any(|found| found.manifest.is_ok())
     };
-    let mut intact = 1;
-    while intact < retention.count
-        && let Some(newest) = earlier.pop_last()
-    {
-        intact += usize::from(is_intact(&newest));
+    let without_newest = |mut names: BTreeSet<BackupName>| {
+        let mut intact = 1;
+        while intact < retention.count
+            && let Some(newest) = names.pop_last()
+        {
+            intact += usize::from(is_intact(&newest));
+        }
+        names
+    };
+    let (is_daily, mut old) = (|name: &BackupName| retention.daily.contains(name), BTreeSet::new());
+    if !is_daily(kept) {
+        old = without_newest(earlier.iter().filter(|name| !is_daily(name)).cloned().collect());
+    }
+    if earlier.iter().any(is_daily) {
+        old.extend(without_newest(earlier).into_iter().filter(is_daily));
     }
     let oldest = BackupName::new(node, retention.since);
-    earlier.retain(|name| *name < oldest);
-    earlier.extend(retention.surplus.iter().filter(|name| *name != kept).cloned());
-    Ok(earlier.into_iter().collect())
+    old.retain(|name| *name < oldest);
+    old.extend(retention.surplus.iter().filter(|name| *name != kept).cloned());
+    Ok(old.into_iter().collect())
 }
 
 struct UntilStopped<'a, R>(R, &'a CancellationToken);

@@ -10,6 +10,7 @@ use kvs_storage::digest;
 use kvs_storage::local;
 use kvs_storage::store::{Column, OpenError, RocksStore, Store as _, StoreError};
 use thiserror::Error;
+use tokio::task::JoinError;
 use tokio_util::sync::CancellationToken;
 
 use super::archive::{self, Packed, Progress};
@@ -28,6 +29,14 @@ pub enum CreateError {
     /// Its files are kept, since the fault may be that of the network.
     #[error("it cannot be read back, so no older backup was deleted")]
     ReadBack(#[source] CatalogError),
+    #[error(
+        "a daily backup needs more than the {} MiB that it may take of the store's disk; set `backup_target` to another disk or \
+         to S3, or enlarge this disk",
+        .0 >> 20
+    )]
+    NoRoom(u64),
+    #[error(transparent)]
+    Aborted(#[from] JoinError),
     #[error(transparent)]
     Store(#[from] StoreError),
     #[error(transparent)]
@@ -154,9 +163,9 @@ impl Drop for Copy {
 impl CreateOptions<'_> {
     fn pack(&self, copy: &Copy) -> Result<(Packed, Option<FileDigest>), CreateError> {
         let (mut packed, is_plain) = (None, self.recipients.is_empty());
-        let store = RocksStore::directory(&copy.path);
+        let (store, mut size) = (RocksStore::directory(&copy.path), 0);
         let mut pack = |out: &mut dyn io::Write| {
-            let out: &mut dyn io::Write = &mut Limited { out, written: 0, room: self.room };
+            let out: &mut dyn io::Write = &mut Limited { out, size: &mut size, room: self.room };
             packed = Some(if is_plain {
                 (archive::pack(&store, out, self.progress)?, None)
             } else {
@@ -167,7 +176,11 @@ impl CreateOptions<'_> {
             Ok(())
         };
         let file = if is_plain { self.name.archive() } else { self.name.encrypted_archive() };
-        self.storage.write(&file, self.stop, &mut pack)?;
+        let written = self.storage.write(&file, self.stop, &mut pack);
+        if size > self.room {
+            return Err(CreateError::NoRoom(self.room));
+        }
+        written?;
         packed.ok_or_else(|| StoreError::Failed("nothing was packed".into()).into())
     }
 }
@@ -175,21 +188,18 @@ impl CreateOptions<'_> {
 /// Fails once a daily backup has used up its room.
 struct Limited<'a> {
     out: &'a mut dyn io::Write,
-    written: u64,
+    /// The bytes so far, including those that did not fit.
+    size: &'a mut u64,
     room: u64,
 }
 
 impl io::Write for Limited<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if self.written.saturating_add(bytes.len() as u64) > self.room {
-            let reason = format!(
-                "a daily backup may take {} MiB of the store's disk, and this one is larger; enlarge the disk, or set \
-                 `backup_target` to another one or to S3",
-                self.room >> 20
-            );
-            return Err(io::Error::new(io::ErrorKind::StorageFull, reason));
+        *self.size += bytes.len() as u64;
+        if *self.size > self.room {
+            return Err(io::ErrorKind::QuotaExceeded.into());
         }
-        self.out.write(bytes).inspect(|count| self.written += *count as u64)
+        self.out.write_all(bytes).map(|()| bytes.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {

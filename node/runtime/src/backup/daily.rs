@@ -31,7 +31,7 @@ pub(super) fn stagger(node: NodeId) -> Duration {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Ledger {
-    /// The backups that nobody has asked for, oldest first. Only these are deleted to make room.
+    /// The backups that nobody has asked for, oldest first. A daily backup deletes only these.
     daily: Vec<String>,
     /// The name of the last backup.
     last: String,
@@ -45,30 +45,36 @@ impl Ledger {
         Ok(row.and_then(|row| serde_json::from_slice(&row).ok()).unwrap_or_default())
     }
 
-    /// Notes a new backup.
+    pub(super) fn daily(&self) -> Vec<BackupName> {
+        self.daily.iter().filter_map(|name| BackupName::parse(name)).collect()
+    }
+
+    /// Notes a new backup, in memory also after an error.
     pub(super) fn save(
-        mut self,
+        &mut self,
         store: &dyn Store,
         (name, is_daily): (&BackupName, bool),
         content: String,
     ) -> Result<(), StoreError> {
         self.daily.extend(is_daily.then(|| name.to_string()));
-        let row = serde_json::to_vec(&Self { last: name.to_string(), content, ..self });
-        let row = row.map_err(|error| StoreError::Failed(error.to_string()))?;
+        (self.last, self.content) = (name.to_string(), content);
+        let row =
+            serde_json::to_vec(self).map_err(|error| StoreError::Failed(error.to_string()))?;
         store.write(&Batch::local(rows::local::DAILY_BACKUPS, &row), Flush::Synced)
     }
 
-    /// The daily backups that the storage still has, with their sizes. Forgets the others. Blocks.
+    /// The daily backups that the storage still has, with their sizes. Forgets the others, and those without a manifest,
+    /// which a person has put back. Blocks.
     pub(super) fn present(&mut self, storage: &dyn BackupStorage) -> Vec<(BackupName, u64)> {
-        // A bucket may allow nothing but uploads.
-        let files = storage.list().unwrap_or_default();
-        let with_size = |name: &String| {
-            let name = BackupName::parse(name)?;
+        // A bucket may allow nothing but uploads, or be away for a moment.
+        let Ok(files) = storage.list() else { return Vec::new() };
+        let with_size = |name: BackupName| {
             let archive =
                 files.iter().find(|it| BackupName::of_archive(&it.file).as_ref() == Some(&name));
-            Some((name, archive?.size))
+            let size = archive.map_or(0, |archive| archive.size);
+            files.iter().any(|it| it.file == name.manifest()).then_some((name, size))
         };
-        let present: Vec<_> = self.daily.iter().filter_map(with_size).collect();
+        let present: Vec<_> = self.daily().into_iter().filter_map(with_size).collect();
         self.daily = present.iter().map(|(name, _)| name.to_string()).collect();
         present
     }

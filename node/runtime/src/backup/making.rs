@@ -26,6 +26,12 @@ pub(super) struct Run {
     stop: CancellationToken,
 }
 
+impl Run {
+    fn failure(&self, database: &Database, reason: String) -> BackupFailure {
+        BackupFailure { name: self.name.to_string(), at: database.now().0, reason }
+    }
+}
+
 impl Backups {
     /// Starts a backup in the background. The node must have all data of its cluster.
     pub fn begin(self: &Arc<Self>, database: &Arc<Database>) -> Result<BackupName, BeginError> {
@@ -64,9 +70,9 @@ impl Backups {
         let began = monotonic();
         let making = spawn_blocking({
             let (backups, database, run) = (self.clone(), database.clone(), run.clone());
-            move || backups.write(&database, &store, &run).map_err(|error| with_causes(&error))
+            move || backups.write(&database, &store, &run)
         });
-        let made = making.await.unwrap_or_else(|error| Err(error.to_string()));
+        let made = making.await.unwrap_or_else(|error| Err(error.into()));
         let (name, took) = (run.name.clone(), began.elapsed());
         match made {
             Ok(Made { manifest, encrypted }) => {
@@ -78,7 +84,12 @@ impl Backups {
                 self.done(&run, made.view(), took);
             }
             Err(_) if run.is_daily && run.stop.is_cancelled() => {}
-            Err(reason) => {
+            Err(error @ CreateError::NoRoom(_)) => {
+                tracing::warn!(backup = %name, reason = %error, "a daily backup was skipped");
+                self.skipped(&run, run.failure(&database, error.to_string()));
+            }
+            Err(error) => {
+                let reason = with_causes(&error);
                 tracing::error!(backup = %name, reason, "a backup was not made");
                 self.failed(&run, &database, reason);
             }
@@ -99,7 +110,8 @@ impl Backups {
         let share = || daily::share(&plan.settings, daily::total_size(&earlier));
         let room = if run.is_daily { share() } else { u64::MAX };
         // It precedes the snapshot, so that a write in between counts as a change. The backup itself reports damage.
-        let content = self.is_daily().then(|| daily::content(store, run.at, &run.stop));
+        let content =
+            (run.is_daily || self.is_daily()).then(|| daily::content(store, run.at, &run.stop));
         let made = create::create(&CreateOptions {
             store,
             data_dir: &database.settings().data_dir,
@@ -112,23 +124,32 @@ impl Backups {
             stop: &run.stop,
             progress: &run.progress,
         })?;
-        if let Some(Ok(content)) = content
-            && let Err(error) = ledger.save(store, (&run.name, run.is_daily), content)
+        if let Some(content) = content
+            && let Err(error) =
+                ledger.save(store, (&run.name, run.is_daily), content.unwrap_or_default())
         {
             tracing::warn!(%error, "cannot note a backup, so the next daily one may be needless");
         }
         let surplus = daily::surplus(&earlier, made.manifest.archive.size, room);
-        plan.delete_old(database, &run.name, &made, &surplus)?;
+        plan.delete_old(database, &run.name, &made, (&ledger.daily(), &surplus))?;
         Ok(made)
     }
 
     fn done(&self, run: &Arc<Run>, backup: Backup, took: Duration) {
         let mut state = self.lock();
         state.made += 1;
-        state.target_fault = None;
-        state.timetable.succeeded();
+        (state.target_fault, state.skipped) = (None, None);
+        state.timetable.end_retries();
         state.last_success = Some(backup);
         state.last_duration = Some(took);
+        state.running.take_if(|running| Arc::ptr_eq(running, run));
+    }
+
+    /// Nothing is broken, and another attempt would only read the whole store again, so the next one is due in a day.
+    fn skipped(&self, run: &Arc<Run>, why: BackupFailure) {
+        let mut state = self.lock();
+        state.skipped = Some(why);
+        state.timetable.end_retries();
         state.running.take_if(|running| Arc::ptr_eq(running, run));
     }
 
@@ -136,8 +157,7 @@ impl Backups {
         let mut state = self.lock();
         state.failed += 1;
         state.timetable.failed(database.uptime());
-        state.last_failure =
-            Some(BackupFailure { name: run.name.to_string(), at: database.now().0, reason });
+        (state.last_failure, state.skipped) = (Some(run.failure(database, reason)), None);
         state.running.take_if(|running| Arc::ptr_eq(running, run));
     }
 }

@@ -40,18 +40,18 @@ impl Plan {
         }
     }
 
-    /// Deletes backups older than `backup_retention`, except for the newest, and the `surplus` of daily ones.
+    /// Deletes backups older than `backup_retention`, except for the newest, and the `surplus` of the `daily` ones.
     /// Fails only if the new backup turns out to be damaged.
     pub(super) fn delete_old(
         &self,
         database: &Database,
         new: &BackupName,
         made: &create::Made,
-        surplus: &[BackupName],
+        (daily, surplus): (&[BackupName], &[BackupName]),
     ) -> Result<(), CreateError> {
         let (kept, stop) = ((database.identity().node, new), database.lifecycle().ending_tasks());
         let since = database.safe_time().before(self.settings.backup_retention.into());
-        let retention = catalog::Retention { count: catalog::KEPT_BACKUPS, since, surplus };
+        let retention = catalog::Retention { count: catalog::KEPT_BACKUPS, since, daily, surplus };
         match catalog::prune(&*self.storage, kept, made.encrypted.as_ref(), retention, stop) {
             Ok(old) => {
                 for name in old {

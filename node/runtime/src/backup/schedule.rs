@@ -51,7 +51,9 @@ impl Backups {
             && !self.is_failing()
             && let Some(covered) = self.covered(database).await
         {
-            self.lock().timetable.began(covered);
+            let mut state = self.lock();
+            state.timetable.began(covered);
+            state.skipped = None;
         } else if !database.lifecycle().ending_tasks().is_cancelled() {
             let _still_due = self.start(database, is_daily);
         }

@@ -21,7 +21,7 @@ pub(super) struct Timetable {
     covered: Option<UnixMillis>,
     /// The uptime at which the next backup became due.
     due_since: Option<Duration>,
-    /// Failures since the last success.
+    /// Failures in a row.
     failures: u32,
     /// The uptime at which a failed backup is repeated.
     retry_at: Option<Duration>,
@@ -75,7 +75,11 @@ impl Timetable {
         (self.covered, self.due_since, self.retry_at) = (Some(now), None, None);
     }
 
-    pub(super) fn succeeded(&mut self) {
+    pub(super) const fn retry_now(&mut self) {
+        self.retry_at = Some(Duration::ZERO);
+    }
+
+    pub(super) fn end_retries(&mut self) {
         (self.failures, self.retry_at) = (0, None);
     }
 
@@ -138,7 +142,7 @@ mod tests {
             assert!(!table.advance(at(10 * DAY), Duration::from_mins(repeated - 1)));
             assert!(table.advance(at(10 * DAY), Duration::from_mins(repeated)));
         }
-        table.succeeded();
+        table.end_retries();
         assert!(!table.advance(at(10 * DAY), Duration::from_mins(99)) && !table.is_failing());
     }
 

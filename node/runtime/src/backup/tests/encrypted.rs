@@ -59,7 +59,8 @@ async fn a_damaged_upload_deletes_no_older_backup() {
     let whole = std::fs::read(&file).unwrap();
     let written = manifest::FileDigest { size: new.size, blake3: blake3::hash(&whole).to_string() };
     let (kept, stop) = ((database.identity().node, &name), database.lifecycle().ending_tasks());
-    let retention = catalog::Retention { count: 1, since: database.now(), surplus: &[] };
+    let retention =
+        catalog::Retention { count: 1, since: database.now(), daily: &[], surplus: &[] };
     let prune = || catalog::prune(&home.storage(), kept, Some(&written), retention, stop);
     for at in [0, 100, whole.len() / 2, whole.len() - 1] {
         flip(&file, at);

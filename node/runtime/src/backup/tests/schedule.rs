@@ -130,8 +130,12 @@ async fn old_backups_are_deleted_except_for_the_newest_seven_intact_ones() {
     std::fs::remove_file(path(backup(1).manifest())).unwrap();
     let (id, stop) = (node.database().identity().node, node.database().lifecycle().ending_tasks());
     let prune = |kept: usize, count, since: u32| {
-        let retention =
-            catalog::Retention { count, since: UnixMillis(NOW).after(since * HOUR), surplus: &[] };
+        let retention = catalog::Retention {
+            count,
+            since: UnixMillis(NOW).after(since * HOUR),
+            daily: &[],
+            surplus: &[],
+        };
         catalog::prune(&home.storage(), (id, &backup(kept)), None, retention, stop)
     };
     // The newest backup is damaged, so the ones before it stay although they are old.
@@ -142,7 +146,8 @@ async fn old_backups_are_deleted_except_for_the_newest_seven_intact_ones() {
     assert_eq!(prune(6, 1, 3).unwrap(), [backup(2)], "the next one is exactly as old as allowed");
     std::fs::write(path(backup(5).archive()), "").unwrap();
     assert_eq!(prune(6, 2, 99).unwrap(), [backup(3)], "a damaged backup does not count");
-    let crowded = catalog::Retention { count: 7, since: UnixMillis(0), surplus: &[backup(4)] };
+    let crowded =
+        catalog::Retention { count: 7, since: UnixMillis(0), daily: &[], surplus: &[backup(4)] };
     let deleted = catalog::prune(&home.storage(), (id, &backup(6)), None, crowded, stop);
     assert_eq!(deleted.unwrap(), [backup(4)]);
     assert!([foreign, backup(1)].iter().all(|name| path(name.archive()).exists()));
@@ -180,24 +185,40 @@ async fn by_default_a_backup_is_made_on_each_day_with_a_change_and_without_anoth
 }
 
 #[tokio::test]
-async fn a_backup_that_exceeds_its_room_fails_and_leaves_nothing() {
+async fn daily_backups_displace_only_each_other() {
+    let home = Home::new();
+    let running =
+        home.start_with(|settings| settings.backup_retention = kvs_config::Duration::hours(1));
+    let (node, mut names) = (&running.node, Vec::new());
+    for is_daily in [[false].as_slice(), &[true; 8], &[false]].concat() {
+        home.clock.advance(2 * HOUR);
+        names.push(node.backups().start(node.database(), is_daily).unwrap().to_string());
+        idle(node).await;
+    }
+    names.drain(1..3);
+    assert_eq!(intact(&home), names);
+    running.stop().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_daily_backup_without_room_is_skipped_and_reported_but_is_no_failure() {
     let home = Home::new();
     let running = home.start();
-    let database = running.node.database();
-    let made = create::create(&create::CreateOptions {
-        store: running.node.backups().store.as_ref().unwrap(),
-        data_dir: &home.path("data"),
-        storage: &home.storage(),
-        name: &BackupName::new(database.identity().node, database.now()),
-        node_name: "node",
-        recipients: &[],
-        at: database.now(),
-        room: 100,
-        stop: database.lifecycle().ending_tasks(),
-        progress: &Progress::default(),
-    });
-    let reason = kvs_core::causes::with_causes(&made.unwrap_err());
-    assert!(reason.contains("set `backup_target`") && home.files().is_empty(), "{reason}");
+    put(&running.node, "a", "1").await;
+    running.stop().await.unwrap();
+    let mut settings = home.settings("data");
+    (settings.backup_schedule, settings.disk_reserve) = (None, kvs_config::Size::gib(u16::MAX));
+    home.clock.advance(24 * HOUR);
+    let running = Running::start(settings.clone(), home.clock.clone()).unwrap();
+    let backups = running.node.backups();
+    eventually("it is skipped", || backups.lacks_room().then_some(())).await;
+    let status = backups.status();
+    assert!(!backups.is_failing() && status.failed == 0 && home.files().is_empty(), "{status:?}");
+    assert_eq!(status.next, Some(NOW + 2 * 86_400_000));
+
+    settings.backup_schedule = Some("never".into());
+    backups.reschedule(&settings);
+    assert!(!backups.lacks_room());
     running.stop().await.unwrap();
 }
 

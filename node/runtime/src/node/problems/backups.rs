@@ -23,5 +23,11 @@ pub(super) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
         "a backup of this node has been due for an hour: the node has not caught up, or an earlier backup still runs",
         "check `kvs backup status`, and the other problems of this node",
     ));
-    failed.into_iter().chain(overdue).collect()
+    let skipped = backups.lacks_room().then(|| Problem::new(
+        Code::BackupSkipped,
+        "this node makes no daily backups, since they do not fit into their part of its disk",
+        "set `backup_target` to another disk or to S3, or enlarge the disk, which the node notices within a day; if you back \
+         up in another way, set `backup_schedule: never`",
+    ));
+    [failed, overdue, skipped].into_iter().flatten().collect()
 }
