@@ -327,7 +327,10 @@ async fn a_restore_brings_back_no_revoked_token_deleted_edge_or_erased_password(
     run("user create leaked --scope read");
     run("edge invite stolen --pull catalog");
     run("edge invite shop --pull catalog --pull prices");
-    run("put catalog/note 770077");
+    let erased = ["catalog/note", "catalog/recreated", "catalog/removed"];
+    for key in erased {
+        run(&format!("put {key} 770077"));
+    }
     let (leaked, app, created) = (token("leaked"), token("app"), run("backup create"));
     let backup = created.split(':').next().unwrap();
     run("token revoke --user leaked");
@@ -335,6 +338,11 @@ async fn a_restore_brings_back_no_revoked_token_deleted_edge_or_erased_password(
     run("edge update shop --remove prices");
     run("put catalog/note 1");
     run("erase catalog/note --keep-current --yes");
+    for key in &erased[1..] {
+        run(&format!("rm {key}"));
+        run(&format!("erase {key} --yes"));
+    }
+    run("put catalog/recreated 2");
     let successor = token("leaked");
     home.attempt(["rollback", "catalog", "--from-backup", backup, "--yes"]);
     assert_eq!(run("get catalog/note"), "1\n");
@@ -342,7 +350,9 @@ async fn a_restore_brings_back_no_revoked_token_deleted_edge_or_erased_password(
 
     let restored = restore_after_loss(&home, backup)(&home.folder().join("lost/cluster.kvs"));
     let report = stdout(&restored.success());
-    assert!(report.contains("stays ended") && report.contains("erased: catalog/note"), "{report}");
+    for words in ["stays ended", "erased: catalog/removed.", "catalog/note", "catalog/recreated"] {
+        assert!(report.contains(words), "{report}");
+    }
     let node = home.start_ready().await;
     node.wait_until_ready().await;
     for (token, status) in [(leaked, 401), (app, 200), (successor, 200)] {
@@ -354,10 +364,14 @@ async fn a_restore_brings_back_no_revoked_token_deleted_edge_or_erased_password(
         edges.contains("shop") && !edges.contains("stolen") && !edges.contains("prices"),
         "{edges}"
     );
-    for read in ["get", "history", "restore"] {
-        let output = home.attempt([read, "catalog/note"]);
+    assert_eq!([run("get catalog/note"), run("get catalog/recreated")], ["1\n", "2\n"]);
+    for (key, read) in
+        erased.iter().flat_map(|key| ["get", "history", "restore"].map(|it| (*key, it)))
+    {
+        let output = home.attempt([read, key]);
         let has_value = String::from_utf8_lossy(&output.stdout).contains("770077");
-        assert!(!has_value && (read == "history" || !output.status.success()), "{output:?}");
+        let may_succeed = read == "history" || read == "get" && key != "catalog/removed";
+        assert!(!has_value && (may_succeed || !output.status.success()), "{output:?}");
     }
 }
 

@@ -12,9 +12,10 @@ use crate::fields::{self, Edited, Field};
 use crate::id::{UserId, VersionId};
 use crate::key::RecordId;
 use crate::metadata::{Meta, Mode};
+use crate::privacy::Privacy;
 use crate::scope::ScopeSet;
 use crate::value::{ContentType, Value};
-use crate::version::{Body, Version};
+use crate::version::{Body, Lineage, Version};
 use crate::version_vector::VersionVector;
 
 /// The command for a user, a group, a membership, a revocation or a signing key, if the backup needs one.
@@ -112,6 +113,20 @@ fn narrowed(before: &Meta, later: &Meta) -> Meta {
     let mode = Mode::from_bits(u64::from((of_owner << 8) | (of_group << 4) | of_others)).ok();
     let mode = mode.filter(|mode| *mode != before.effective_mode()).or(before.mode);
     Meta { group, mode, ..before.clone() }
+}
+
+/// The version that closes a copy to those whom its later privacy keeps out, if the backup admits any of them. It has the
+/// id of `ours`, by which an erasure knows the value that it has left.
+pub fn closed_copy(ours: &Version, theirs: &Version) -> Option<Version> {
+    let later = Privacy::of_owner(theirs.owner?)?;
+    let both = ours.owner.and_then(Privacy::of_owner).map_or(later, |before| before.and(later));
+    let owner = Some(both.to_owner());
+    (ours.rank() < theirs.rank() && owner != ours.owner).then(|| Version {
+        timestamp: ours.timestamp.next(),
+        owner,
+        lineage: ours.lineage.map(|it| Lineage { previous: Some(ours.timestamp), ..it }),
+        ..ours.clone()
+    })
 }
 
 /// Writes a body with the expiry and the first writer of `model`.

@@ -68,6 +68,13 @@ impl CommitObserver for KnownEndings {
             self.lock().add(&record, version);
             is_changed = true;
         }
+        for (key, head) in &outcome.closed_copies {
+            self.lock().add_closed_copy(key, head);
+            is_changed = true;
+        }
+        for (key, value) in &outcome.successors {
+            is_changed |= self.lock().add_successor(key, value);
+        }
         if is_changed {
             self.changes.send_modify(|count| *count += 1);
         }

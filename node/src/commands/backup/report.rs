@@ -34,7 +34,7 @@ pub(super) struct Report<'a> {
 
 impl Report<'_> {
     pub(super) fn lines(&self) -> Vec<String> {
-        let Replayed { narrowed, erased, .. } = self.replayed;
+        let Replayed { narrowed, erased, replaced, .. } = self.replayed;
         let access = self.recorded().map_or(UNRECORDED.to_owned(), |at| {
             format!(
                 "Access that was ended after the backup stays ended, and erased values stay erased. The record of \
@@ -45,13 +45,15 @@ impl Report<'_> {
         let narrowed = names(narrowed)
             .map(|names| format!("These are deleted, or allow less than in the backup: {names}."));
         let erased = names(erased).map(|names| {
-            format!("These keys are absent, since their values in the backup were erased: {names}. Edges and running \
-                 programs lose their later values as soon as they reach the node. So start it first on a port that they \
-                 do not know, with `KVS__PORT=0 kvs start CONFIG`. Set the keys with `kvs put KEY VALUE --local CONFIG`, \
-                 run `kvs stop CONFIG`, and then start it as usual.")
+            format!("These keys are absent, since their values in the backup were erased: {names}.")
+        });
+        let replaced = names(replaced).map(|names| {
+            format!(
+                "These keys have a later value, since theirs in the backup were erased: {names}."
+            )
         });
         let about_access =
-            [Some(access), narrowed, erased, Some(self.tokens()), self.lasting_tokens()];
+            [Some(access), narrowed, erased, replaced, Some(self.tokens()), self.lasting_tokens()];
         let others = [
             self.edges(),
             Some(NOT_RESTORED.to_owned()),

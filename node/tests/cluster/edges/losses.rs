@@ -11,9 +11,13 @@ use super::{
 use crate::cluster::backups;
 use crate::support::{Home, Site, TestClock, all_connected, all_converged, wait};
 
-/// Moves a new backup and the cluster file out of the data directory.
 pub(super) fn back_up(home: &Home) -> PathBuf {
     home.run(["backup", "create"]);
+    take_backup(home)
+}
+
+/// Moves the only backup, the record of ended access and the cluster file out of the data directory.
+pub(super) fn take_backup(home: &Home) -> PathBuf {
     let folder = home.folder().join("backups");
     fs::rename(home.data().join("backups"), &folder).unwrap();
     let names = ["cluster.kvs", "accounts.kvs"].map(|name| home.data().join(name));

@@ -16,7 +16,7 @@ fn run_all(home: &Home, lines: &[&str]) {
 }
 
 /// The user `display`, who has the scopes to read and write all keys.
-fn reader(home: &Home, node: &Process) -> Client {
+pub(super) fn reader(home: &Home, node: &Process) -> Client {
     home.run("user create display --scope read --scope write".split(' '));
     let token = home.run("token create --user display".split(' '));
     Client::new(&node.url(), Some(token.trim())).unwrap()

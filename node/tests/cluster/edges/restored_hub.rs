@@ -1,9 +1,10 @@
-//! The hub loses writes that its edge has pulled.
+//! The hub loses writes that its edge has pulled or pushed.
 
 use serde_json::Value;
 
-use super::losses::{back_up, restore};
-use super::{Hub, administrator, start_edge, until_mirrored};
+use super::losses::{back_up, restore, take_backup};
+use super::privacy::reader;
+use super::{Hub, administrator, start_edge, until_mirrored, until_value};
 use crate::support::{Home, Process};
 
 /// Each with its key and the value that lost, which can be read by its version.
@@ -72,4 +73,29 @@ async fn an_edge_keeps_what_a_snapshot_of_its_hub_lacks_as_conflicts() {
     hub.home.restore(&snapshot);
     (hub.process, hub.root) = (hub.home.start_ready().await, administrator(&hub.home));
     until_given_up(&hub, &home, &start_edge(&home).await).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_keeps_a_rotated_password_at_the_edge_and_a_pushed_copy_private() {
+    let mut hub = Hub::start("").await;
+    let (home, edge) = hub.shop("").await;
+    let display = reader(&hub.home, &hub.process);
+    hub.run("backup create");
+    hub.put("catalog/a", "2").await;
+    hub.run("erase catalog/a --keep-current --yes");
+    edge.wait_for_value("catalog/a", "2").await;
+    home.run("chmod cdwr-------- state".split(' '));
+    until_value(&display, "state/a", None).await;
+    edge.stop().await;
+    hub.process.stop().await;
+
+    restore(&take_backup(&hub.home), &hub.home);
+    (hub.process, hub.root) = (hub.home.start_ready().await, administrator(&hub.home));
+    until_value(&hub.root, "state/a", Some("1")).await;
+    assert_eq!(display.get("state/a").await.unwrap_err().status(), Some(404));
+    let edge = start_edge(&home).await;
+    hub.put("catalog/b", "1").await;
+    edge.wait_for_value("catalog/b", "1").await;
+    assert_eq!(edge.text("catalog/a").await.as_deref(), Some("2"));
+    assert_eq!(conflicts(&home), [""; 0]);
 }

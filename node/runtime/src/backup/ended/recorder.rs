@@ -132,13 +132,14 @@ impl Recorder {
         if self.written == changes {
             return Ok(());
         }
-        let saved = SavedEndings {
+        let mut saved = SavedEndings {
             cluster: cluster.or_else(|| Some(database.authenticator().cluster_keys()?.cluster)),
             written: database.now(),
             endings: database.endings().lock().clone(),
         };
         let stop = stop.clone();
         let writing = spawn_blocking(move || {
+            saved.endings.drop_former_successors(saved.written);
             storage.write(&file, &stop, &mut |out| {
                 let sealed = files.seal(&saved);
                 out.write_all(&sealed.ok_or_else(|| io::Error::other("it cannot be encrypted"))?)

@@ -24,10 +24,12 @@ use crate::backup::RestoreError;
 pub struct Replayed {
     /// When a node last wrote its record. Nothing if there is none.
     pub recorded: Option<UnixMillis>,
-    /// The users, groups and modes that allow less than in the backup.
+    /// The users, groups, modes and copies that allow less than in the backup.
     pub narrowed: Vec<String>,
     /// The keys whose values in the backup were erased later, so that they are absent.
     pub erased: Vec<String>,
+    /// The same for the keys that have a later value instead.
+    pub replaced: Vec<String>,
 }
 
 /// Signing keys and the secrets of edges are taken only if the store `keeps_access` with its cluster file. A second run
@@ -53,6 +55,9 @@ pub(in crate::backup) fn replay(
         if theirs.timestamp > state.purge_horizon {
             replay.one(&record, &theirs)?;
         }
+    }
+    for (record, theirs) in recorded.endings.closed_copies() {
+        replay.close_copy(&record, &theirs)?;
     }
     let Replay { applier, result, .. } = replay;
     local::close(store, applier.last_sequence() + 1, applier.last_timestamp())?;
@@ -88,7 +93,7 @@ impl Replay<'_> {
             _ => {
                 let Some(erasure) = Erasure::parse(&record.key, theirs) else { return Ok(()) };
                 // The commit of the erasure then takes this value from the history, like all earlier ones.
-                self.delete_erased(&erasure, theirs)?;
+                self.replace_erased(&erasure, theirs)?;
                 rules::copy(ours, theirs, theirs.body.clone(), id)
             }
         };
@@ -123,14 +128,25 @@ impl Replay<'_> {
         Ok(rules::metadata((record, ours), (&before, &later), first_writer, new_id()))
     }
 
-    /// The value that has replaced an erased one is in no record, so the key becomes absent.
-    fn delete_erased(&mut self, erasure: &Erasure, theirs: &Version) -> Result<(), StoreError> {
+    /// Without a successor, the key becomes absent.
+    fn replace_erased(&mut self, erasure: &Erasure, theirs: &Version) -> Result<(), StoreError> {
         let record = RecordId::value(erasure.key.clone());
         let Some(value) = self.stored(&record)?.filter(|ours| erasure.covers(&ours.head())) else {
             return Ok(());
         };
+        if let Some(successor) = self.endings.successor(&erasure.key) {
+            self.result.replaced.push(erasure.key.to_string());
+            return self.merge(&record, successor);
+        }
         self.result.erased.push(erasure.key.to_string());
         self.write(&record, (Some(&value), theirs), Command::delete(new_id()))
+    }
+
+    fn close_copy(&mut self, record: &RecordId, theirs: &Version) -> Result<(), StoreError> {
+        let closed = self.stored(record)?.and_then(|ours| rules::closed_copy(&ours, theirs));
+        let Some(closed) = closed else { return Ok(()) };
+        self.result.narrowed.push(format!("the copy of {}", record.key));
+        self.merge(record, closed)
     }
 
     fn stored(&self, record: &RecordId) -> Result<Option<Version>, StoreError> {
@@ -143,19 +159,20 @@ impl Replay<'_> {
         versions: (Option<&Version>, &Version),
         command: Command,
     ) -> Result<(), StoreError> {
-        let failed = |reason: String| {
-            StoreError::Failed(format!(
-                "the end of access to {} is not repeated: {reason}",
-                record.key
-            ))
-        };
         let version = rules::backdated(versions, command, self.applier.purge_horizon(), self.clock);
-        let version = version.ok_or_else(|| failed("the write was rejected".to_owned()))?;
+        self.merge(record, version.ok_or_else(|| not_repeated(record, "the write was rejected"))?)
+    }
+
+    fn merge(&mut self, record: &RecordId, version: Version) -> Result<(), StoreError> {
         let write = Write { record: record.clone(), command: Command::Merge(version) };
         let outcome = self.applier.apply(self.store, [write], &[], self.now, Flush::Later)?;
         let error = outcome.results.into_iter().find_map(Result::err);
-        error.map_or(Ok(()), |error| Err(failed(error.to_string())))
+        error.map_or(Ok(()), |error| Err(not_repeated(record, &error.to_string())))
     }
+}
+
+fn not_repeated(record: &RecordId, reason: &str) -> StoreError {
+    StoreError::Failed(format!("the end of access to {} is not repeated: {reason}", record.key))
 }
 
 /// The metadata of a key, or else that of the nearest prefix that has some, with its first writer.

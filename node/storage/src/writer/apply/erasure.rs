@@ -13,14 +13,14 @@ use kvs_core::conflict;
 use kvs_core::erasure::{Erasure, Erasures};
 use kvs_core::timekeeper::Now;
 use kvs_core::{
-    Body, Head, Key, Kind, RecordId, Right, Superseded, Timestamp, UnixMillis, Version,
+    Body, BodyKind, Head, Key, Kind, RecordId, Right, Superseded, Timestamp, UnixMillis, Version,
 };
 use kvs_system::log_throttle::LogThrottle;
 
 use super::{Applier, Arrival, Group, Outcome};
 use crate::audit_log::AuditEvent;
-use crate::erased as find;
 use crate::store::{Batch, Column, Flush, Store, StoreError, rows};
+use crate::{erased as find, records};
 
 /// The erasures of the store, and what is left to do for them.
 #[derive(Debug, Default)]
@@ -36,6 +36,12 @@ impl Eraser {
     /// Whether a version must not be kept once it has been replaced.
     pub(super) fn covers(&self, record: &RecordId, version: &Head) -> bool {
         record.kind == Kind::Value && self.erasures.covers(&record.key, version)
+    }
+
+    /// Whether a version is a value that has taken the place of erased ones.
+    pub(super) fn leaves(&self, record: &RecordId, version: &Head) -> bool {
+        (record.kind, version.body) == (Kind::Value, BodyKind::Value)
+            && self.erasures.of(&record.key).is_some_and(|erasure| !erasure.covers(version))
     }
 
     pub(super) fn check_again(&mut self, key: &Key) {
@@ -108,9 +114,13 @@ impl Applier {
         let mut group = self.group(store, now, Batch::default());
         for erasure in self.eraser.erasures.iter() {
             let is_due = !self.eraser.is_loaded || self.eraser.pending.contains(&erasure.key);
-            if is_due && self.erase_revisions(&mut group, erasure)? {
+            if !is_due {
+                continue;
+            }
+            if self.erase_revisions(&mut group, erasure)? {
                 self.eraser.pending.insert(erasure.key.clone());
             }
+            self.list_successor(&mut group, &erasure.key);
         }
         if !self.eraser.erasures.is_empty() {
             for record in find::conflicts(store, |one| self.eraser.erasures.covers_loser(one))? {
@@ -123,6 +133,16 @@ impl Applier {
             note_files(store, &self.eraser.pending);
         }
         Ok(outcome)
+    }
+
+    /// A value that cannot be read must not hold up the erasure.
+    fn list_successor(&self, group: &mut Group<'_>, key: &Key) {
+        let record = RecordId::value(key.clone());
+        if let Ok(Some((_, current))) = records::row(group.store, &record)
+            && self.eraser.leaves(&record, &current.head())
+        {
+            group.outcome.successors.push((record.key, current));
+        }
     }
 
     /// Returns whether there were any.

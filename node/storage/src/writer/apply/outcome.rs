@@ -4,7 +4,8 @@ use bytes::Bytes;
 use kvs_core::digest::DigestItem;
 use kvs_core::seen::Interval;
 use kvs_core::{
-    Command, Key, Kind, RecordId, Rejection, Superseded, Timestamp, UnixMillis, Version, VersionId,
+    Command, Head, Key, Kind, Privacy, RecordId, Rejection, Superseded, Timestamp, UnixMillis,
+    Version, VersionId,
 };
 use thiserror::Error;
 
@@ -92,6 +93,10 @@ pub struct Outcome {
     pub system: Vec<(Key, Version)>,
     /// New versions of metadata.
     pub metadata: Vec<(Key, Version)>,
+    /// The versions with which copies have become private, or private for other readers.
+    pub closed_copies: Vec<(Key, Head)>,
+    /// The values that have taken the place of erased ones. They can be listed again.
+    pub successors: Vec<(Key, Version)>,
 }
 
 impl Outcome {
@@ -114,14 +119,25 @@ impl Outcome {
         self.accepted_interval = next.accepted_interval;
         self.system.extend(next.system);
         self.metadata.extend(next.metadata);
+        self.closed_copies.extend(next.closed_copies);
+        self.successors.extend(next.successors);
     }
 
-    /// Lists the version if it influences permissions, which are updated at once.
-    pub(super) fn list_permission_change(&mut self, record: &RecordId, version: &Version) {
+    /// Lists the version if it influences permissions.
+    pub(super) fn list_permission_change(
+        &mut self,
+        record: &RecordId,
+        version: &Version,
+        replaced: Option<&Head>,
+    ) {
         if record.kind == Kind::Meta {
             self.metadata.push((record.key.clone(), version.clone()));
         } else if record.key.is_system() {
             self.system.push((record.key.clone(), version.clone()));
+        } else if replaced.is_some_and(|old| old.owner != version.owner)
+            && version.owner.and_then(Privacy::of_owner).is_some()
+        {
+            self.closed_copies.push((record.key.clone(), version.head()));
         }
     }
 }

@@ -66,6 +66,14 @@ impl Applier {
         let item = self.digest_item(key, &head);
         let mut revisions = Vec::new();
         let stored = replaced.as_ref().map_or_default(|(old, _)| old.stored);
+        let old_head = replaced.as_ref().map(|(old, _)| &old.head);
+        group.outcome.list_permission_change(record, version, old_head);
+        // If the key has a value, the erasure itself lists that or the one that replaces it.
+        if old_head.is_none_or(|old| old.absence(group.now.safe).is_some())
+            && self.eraser.leaves(record, &head)
+        {
+            group.outcome.successors.push((record.key.clone(), version.clone()));
+        }
         if let Some((old, reason)) = replaced {
             group.batch.note_obsolete(old.value.len());
             rows::delete_index(&mut group.batch, key, &old.head, old.local_fields.sequence);
@@ -88,7 +96,6 @@ impl Applier {
                 group.delete_revisions(record, &old.local_fields);
             }
         }
-        group.outcome.list_permission_change(record, version);
         let local_fields = LocalFields { sequence: self.next_sequence, revisions };
         self.next_sequence += 1;
         rows::put_index(&mut group.batch, key, &head, local_fields.sequence);
