@@ -103,6 +103,10 @@ async fn copies_and_their_past_follow_a_later_mode_above_the_mirrored_prefixes()
         owner.run(["rm", &deleted]);
         until_value(other, &deleted, None).await;
         assert!(has_history(other, &deleted).await);
+        // The edge checks its deleted keys after a new assignment, which must not put off the next check.
+        hub.run(&format!("edge update shop --add-pull more/{top}"));
+        hub.put(&format!("more/{top}/a"), "1").await;
+        until_value(&at_edge, &format!("more/{top}/a"), Some("1")).await;
 
         owner.run(["chmod", "cdwr---r----", top]);
         until_value(other, &kept, None).await;

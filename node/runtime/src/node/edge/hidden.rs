@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use kvs_core::{Key, Prefix};
 use kvs_edge::is_within;
-use kvs_edge::message::{Entry, Follow, Request, Response};
+use kvs_edge::message::{Entry, Follow, Range, Request, Response};
 use kvs_storage::caller::Caller;
 
 use crate::database::ReadError;
 use crate::node::Node;
 
-/// Many changes of metadata within this time cause one check.
+/// Many changes of metadata within this time cause one check, unless they cause a comparison.
 const RECHECK_INTERVAL: Duration = Duration::from_mins(1);
 
 /// A comparison covers only values. So after a change of metadata or groups, the mirror reads the deleted keys again.
@@ -32,8 +32,18 @@ pub(super) struct Recheck {
 
 impl Recheck {
     pub(super) fn note_request(&mut self, request: &Request) {
-        if let Request::Changes(Follow { after: None, prefixes, .. }) = request {
-            self.unobserved.extend(prefixes.iter().cloned());
+        match request {
+            Request::Changes(Follow { after: None, prefixes, .. }) => {
+                self.unobserved.extend(prefixes.iter().cloned());
+            }
+            // The mirror wakes up to compare the values after such a change, and then waits for nothing before its next step.
+            // Deleted keys thus follow as fast as the others, without a timer of their own.
+            Request::Compare { range: Range { prefix, after: None, .. }, .. }
+                if self.prefixes.contains(prefix) =>
+            {
+                self.due = Duration::ZERO;
+            }
+            _ => {}
         }
     }
 
