@@ -93,7 +93,7 @@ pub struct Enrolment {
     pub used: u32,
     /// When it expires.
     pub expires: u64,
-    /// `open`, `used up`, `expired`, `disabled` or `revoked`.
+    /// `open`, `used up`, `expired`, `disabled`, `revoked` or `exposed`.
     pub state: String,
 }
 

@@ -152,6 +152,9 @@ pub struct Report {
     /// Whether the edge lists pulled values that the hub has lost as conflicts.
     #[serde(default, skip_serializing_if = "is_default")]
     pub has_lost_values: bool,
+    /// The hash of the secret in an enrolment file from which the device cannot remove it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kept_file: Option<String>,
     /// The seconds for which the hub itself has had [stale](Changes::stale) prefixes.
     #[serde(default, skip_serializing_if = "is_default")]
     pub stale_for: u64,

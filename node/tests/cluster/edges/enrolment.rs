@@ -117,6 +117,23 @@ async fn what_a_device_keeps_of_its_file_enrols_it_again_at_a_restored_hub_but_n
     let _edge =
         start_edge(&home.without_setting("node_id").with_settings("node_id: renamed\n")).await;
     until_value(&hub.root, "shops/shop-1/a", Some("1")).await;
+    hub.run("user delete shop-1");
+    assert!(hub.run("edge enrolment list").contains("open"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_that_devices_share_ends_when_one_of_them_is_locked_out() {
+    let hub = Hub::start("").await;
+    for (number, lockout) in [(2, "token revoke --user"), (3, "user delete")] {
+        let (name, file) = (format!("shop-{number}"), create_for(&hub, 5));
+        start_edge(&device(&hub, number, &name, &file)).await.stop().await;
+        assert!(hub.run("edge enrolment list").contains("open"));
+        hub.run(&format!("{lockout} {name}"));
+        assert!(hub.run("edge enrolment list").contains("exposed"), "{lockout}");
+        let other = device(&hub, number + 2, "shop-9", &file).start_ready().await;
+        until_error(&other, "exposed").await;
+        other.stop().await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -17,6 +17,7 @@ use super::terms::{self, invalid, known};
 use crate::operations::{Context, Error};
 
 const OPEN: &str = "open";
+const EXPOSED: &str = "exposed";
 const NEW_FILE: &str =
     "create a new one with `kvs edge enrolment create` at the hub, and join with that";
 
@@ -94,6 +95,7 @@ fn describe(
         (user.disabled, "disabled"),
         (file.expires <= now, "expired"),
         (used >= file.uses, "used up"),
+        (is_exposed(known, directory, file, now), EXPOSED),
     ];
     Enrolment {
         name: user.name.to_string(),
@@ -110,6 +112,22 @@ fn describe(
     }
 }
 
+/// Whether a device that keeps this file was deleted, revoked or replaced. It must not come back under another name.
+fn is_exposed(
+    known: &KnownEdges,
+    directory: &Directory,
+    file: &EnrolmentTerms,
+    now: UnixMillis,
+) -> bool {
+    known.reports.iter().any(|(user, reports)| {
+        let kept = reports.get(&None).and_then(|last| last.report.kept_file.as_ref());
+        let first = known.terms.get(user).and_then(|terms| terms.secrets.first());
+        kept == Some(&file.secret_hash)
+            && (directory.user_by_id(*user, now).is_none()
+                || first.is_some_and(|secret| secret.is_revoked(*user, directory, now)))
+    })
+}
+
 /// Creates the edge of a device that has a file. Without the hash of the device's secret, only checks that it could.
 pub(super) async fn enrol(
     context: &Context,
@@ -120,12 +138,21 @@ pub(super) async fn enrol(
     // Before the turn too, so that callers without a file hold up nothing.
     find(context, file, name, hash)?;
     let _turn = context.database().edges().turn_of_administrators().await;
+    let has_ticket = ticket::is_ticket(file);
     let (enrolment, file, state) = find(context, file, name, hash)?;
     let id = hash.map(|hash| user_id(name, hash));
     check_name(context, name, id, &file.names)?;
     let is_resumed = known(context, |known| Some(known.terms.contains_key(&id?))) == Some(true);
-    if state != OPEN && !(is_resumed && state == "used up") {
-        return Err(Error::NotGranted(format!("this enrolment file is {state}; {NEW_FILE}")));
+    let obstacle = match state.as_str() {
+        OPEN => None,
+        "used up" if is_resumed => None,
+        // A ticket admits only the device that has enrolled before.
+        EXPOSED if has_ticket => None,
+        EXPOSED => Some("exposed, since a device that keeps it was locked out"),
+        other => Some(other),
+    };
+    if let Some(obstacle) = obstacle {
+        return Err(Error::NotGranted(format!("this enrolment file is {obstacle}; {NEW_FILE}")));
     }
     let grant = file.terms.grant.for_device(name.as_str()).map_err(invalid)?;
     terms::check_owners(context, &[(name, &grant)])?;

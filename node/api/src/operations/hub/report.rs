@@ -152,7 +152,9 @@ fn has_room(edge: &InvitedCaller<'_>) -> bool {
 }
 
 /// Adds what still holds of the last report.
-fn complete(edge: &InvitedCaller<'_>, report: Report, last: Option<Received>) -> StoredReport {
+fn complete(edge: &InvitedCaller<'_>, mut report: Report, last: Option<Received>) -> StoredReport {
+    // A device that was replaced still has its file.
+    report.kept_file = report.kept_file.take().or_else(|| last.as_ref()?.report.kept_file.clone());
     let last = last.filter(|last| last.report.store == report.store);
     let is_current = report.error.is_none() || report.is_current;
     let age = Duration::from_secs(report.stale_for);
@@ -216,7 +218,8 @@ fn route(
 fn shorten(edge: &InvitedCaller<'_>, report: &mut Report) {
     report.events.truncate(MAX_EVENTS);
     let events = report.events.iter_mut().map(|event| &mut event.text);
-    for text in events.chain([&mut report.store, &mut report.machine]).chain(&mut report.error) {
+    let optional = report.error.iter_mut().chain(&mut report.kept_file);
+    for text in events.chain([&mut report.store, &mut report.machine]).chain(optional) {
         text.truncate(text.floor_char_boundary(MAX_TEXT));
     }
     let size = |json: serde_json::Result<Vec<u8>>| json.map_or(0, |json| json.len());

@@ -29,6 +29,7 @@ use tokio::time::sleep;
 
 use self::modes::PushedModes;
 use super::hidden::Recheck;
+use super::runner::enrolment::kept_file;
 use super::{HubConnection, clients, route, status};
 use crate::database::edges::{EdgeRecord, OwnMirror};
 use crate::node::Node;
@@ -362,6 +363,7 @@ impl Host for MirrorHost {
             store: self.node.store_id(),
             machine: self.node.database.name(),
             pending_writes,
+            kept_file: kept_file(&self.node, self.hub.invitation()).await,
             ..Report::default()
         })
     }

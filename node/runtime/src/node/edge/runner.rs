@@ -4,7 +4,7 @@
 //! a fault, or if only that node cannot reach the hub ([`Standby`]). Two may run for a while, which the mirror tolerates;
 //! the one that reads the name of the other stops.
 
-mod enrolment;
+pub(super) mod enrolment;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -47,8 +47,7 @@ pub(in crate::node) fn start(node: &Arc<Node>) {
         let Some(path) = path else { return resign(&node).await };
         let invitation = first_invitation(&node, &path).await;
         let (standby, saved) = Default::default();
-        let runner =
-            Runner { node, run, path, owns_file: true, invitation, waited: 0, standby, saved };
+        let runner = Runner { node, run, path, invitation, waited: 0, standby, saved };
         Box::pin(runner.run()).await;
     });
 }
@@ -75,8 +74,6 @@ struct Runner {
     node: Arc<Node>,
     run: Run,
     path: PathBuf,
-    /// False once the file has turned out to be one that this node must not change.
-    owns_file: bool,
     invitation: Invitation,
     /// For how many checks no node has run the mirror.
     waited: usize,
@@ -121,10 +118,8 @@ impl Runner {
     /// Reads the invitation again, and returns whether this node is to run the mirror.
     async fn check(&mut self) -> bool {
         let loaded = load(&self.node, self.path.clone()).await;
-        if self.owns_file
-            && let Ok(new) = &loaded
-        {
-            self.owns_file = enrolment::exchange_for_ticket(&self.node, &self.path, new).await;
+        if let Ok(new) = &loaded {
+            enrolment::exchange_for_ticket(&self.node, &self.path, new).await;
         }
         // The last valid one stays in use.
         let unreadable = loaded.map(|new| self.use_invitation(new)).err();
