@@ -16,8 +16,12 @@ hub:
   # The key of the authority in that Secret or ConfigMap. Its file is always ca.crt.
   caKey: ca.crt
 
-# Required. The pods that may read all pulled keys, except private ones, without a token, as the peers of a NetworkPolicy.
+# Required. The pods that may read the pulled keys without a token, as the peers of a NetworkPolicy.
 anonymousReaders: []
+
+# Whether these pods may also read the private keys that the hub lets the edges pull. They may not by default. An upgrade from
+# release 0.5, which served those keys, stops until this is `true` or `false`.
+sharePrivateKeys: null
 
 # The folder on each machine that keeps the data, below NAMESPACE/NAME. If it is empty, the data is in an emptyDir
 # volume, and a new pod serves nothing until it reaches the hub.

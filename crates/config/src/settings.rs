@@ -174,6 +174,10 @@ settings! {
         /// deletes. Without `auth_enabled`, all writes and deletes are allowed.
         allow_anonymous_write: bool = false;
 
+        /// Lets all readers of this store read the private keys that it has copied from a hub or an edge, and not
+        /// only their group. This is for a shared edge whose readers are all anonymous.
+        share_private_copies: bool = false;
+
         /// Default lifetime of tokens. Longer: fewer renewals, but a stolen token can be used for longer.
         token_ttl: Duration = Duration::hours(1), between(Duration::minutes(1), Duration::days(30));
 

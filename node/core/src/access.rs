@@ -16,7 +16,7 @@
 //! 8. `admin:resources:read` replaces the read bit, `admin:resources:update` the others.
 //! 9. The first class that the client belongs to decides: owner, group, others.
 //! 10. The copy of a private key of another store has no owner. Unless rule 8 applies, it is also closed to all but
-//!     the members of the group that its [`Privacy`] names.
+//!     the members of the group that its [`Privacy`] names. With `share_private_copies`, all may read it.
 //!
 //! A key is governed by its own metadata, else by that of the nearest ancestor that has some, else
 //! by the default mode. For `create`, the nearest ancestor with metadata is checked as if it were
@@ -84,6 +84,7 @@ pub enum Action {
 
 /// The settings of the same names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a setting")]
 pub struct AccessSettings {
     /// `auth_enabled`.
     pub auth: bool,
@@ -91,6 +92,17 @@ pub struct AccessSettings {
     pub anonymous_read: bool,
     /// `allow_anonymous_write`.
     pub anonymous_write: bool,
+    pub share_private_copies: bool,
+}
+
+impl AccessSettings {
+    /// The defaults of a node.
+    pub const DEFAULT: Self = Self {
+        auth: true,
+        anonymous_read: false,
+        anonymous_write: false,
+        share_private_copies: false,
+    };
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -193,7 +205,7 @@ pub fn authorize(
     };
     match denied.or_else(|| stricter(principal, action, resource)) {
         Some(reason) => AccessDecision::Denied(reason),
-        None => bits(principal, action, resource),
+        None => bits(settings, principal, action, resource),
     }
 }
 
@@ -233,7 +245,12 @@ fn stricter(principal: &Principal<'_>, action: Action, resource: &Resource<'_>) 
     }
 }
 
-fn bits(principal: &Principal<'_>, action: Action, resource: &Resource<'_>) -> AccessDecision {
+fn bits(
+    settings: AccessSettings,
+    principal: &Principal<'_>,
+    action: Action,
+    resource: &Resource<'_>,
+) -> AccessDecision {
     let Some(mut permission) = action.required_permission() else {
         return AccessDecision::Allowed(Reason::ScopeReplacesBits(Right::UpdateResources));
     };
@@ -244,7 +261,8 @@ fn bits(principal: &Principal<'_>, action: Action, resource: &Resource<'_>) -> A
     if let Some(right) = bypassing_right(principal, permission, resource) {
         return AccessDecision::Allowed(Reason::ScopeReplacesBits(right));
     }
-    if permission != Permission::Create && resource.keeps_out(principal) {
+    let is_shared = settings.share_private_copies && action == Action::Read;
+    if permission != Permission::Create && resource.keeps_out(principal, is_shared) {
         return AccessDecision::Denied(Reason::PrivateCopy);
     }
     let today = bit(principal, permission, &resource.effective_mode(permission));

@@ -96,8 +96,12 @@ enum Principal {
     User(Arc<AuthenticatedUser>),
 }
 
-const UNRESTRICTED: AccessSettings =
-    AccessSettings { auth: false, anonymous_read: true, anonymous_write: true };
+const UNRESTRICTED: AccessSettings = AccessSettings {
+    auth: false,
+    anonymous_read: true,
+    anonymous_write: true,
+    share_private_copies: true,
+};
 
 impl Caller {
     /// Any caller of a node without authentication. They may do everything with keys.
@@ -273,7 +277,7 @@ mod tests {
             scopes: ScopeSet::EMPTY,
         };
         let user = AuthenticatedUser::hypothetical("bob".parse().unwrap(), rights, UnixMillis(999));
-        let settings = AccessSettings { auth: true, anonymous_read: false, anonymous_write: false };
+        let settings = AccessSettings::DEFAULT;
         let (caller, key) = (Caller::of_user(Arc::new(user), settings), Key::client("a").unwrap());
         let decision =
             caller.decide(Action::Delete, &Resource::unwritten(&key), UnixMillis(60_000));

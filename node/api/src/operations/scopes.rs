@@ -15,6 +15,7 @@ pub(crate) fn access_settings(node: &Node) -> AccessSettings {
         auth: true,
         anonymous_read: settings.allow_anonymous_read,
         anonymous_write: settings.allow_anonymous_write,
+        share_private_copies: settings.share_private_copies,
     }
 }
 

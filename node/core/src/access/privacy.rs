@@ -39,9 +39,11 @@ impl Resource<'_> {
         self.mode_depth < usize::from(privacy.depth)
     }
 
-    /// Whether the key, or its revision, is a private copy for a group that the principal is not in.
-    pub(super) fn keeps_out(&self, principal: &Principal<'_>) -> bool {
+    /// Whether the key, or its revision, is a private copy for a group that the principal is not in. If copies are shared,
+    /// only those stay closed that their store was not meant to have any more.
+    pub(super) fn keeps_out(&self, principal: &Principal<'_>, is_shared: bool) -> bool {
         let admits = |privacy: Privacy| match principal {
+            _ if is_shared => privacy != Privacy::ADMINISTRATORS,
             Principal::Anonymous => false,
             Principal::User { group_tags, .. } => group_tags.contains(&privacy.group),
         };

@@ -7,8 +7,7 @@ use super::*;
 use crate::key::Key;
 use crate::metadata::Meta;
 
-const ON: AccessSettings =
-    AccessSettings { auth: true, anonymous_read: false, anonymous_write: false };
+const ON: AccessSettings = AccessSettings::DEFAULT;
 const NOW: UnixMillis = UnixMillis(1_000);
 const LATER: UnixMillis = UnixMillis(2_000);
 const ADMIN: &str = "admin:resources:update";
@@ -250,7 +249,7 @@ fn anonymous_access_depends_on_settings_and_never_includes_delete() {
     let key = key("a");
     let free = Resource { has_value: true, ..Resource::unwritten(&key) };
     let ask = |read, write, action| {
-        let settings = AccessSettings { auth: true, anonymous_read: read, anonymous_write: write };
+        let settings = AccessSettings { anonymous_read: read, anonymous_write: write, ..ON };
         authorize(settings, &Principal::Anonymous, action, &free, NOW)
     };
     assert!(ask(true, false, Action::Read).is_allowed());

@@ -8,6 +8,13 @@ use super::{AUTH, Hub, SHOP, administrator, invite, start_edge, until_mirrored, 
 use crate::support::{Home, Process, wait};
 
 const PIN: &str = "catalog/secrets/pin";
+const SECRET_FOR_SHOP: [&str; 5] = [
+    "group create tills",
+    "group add tills shop",
+    "chown root:tills catalog/secrets",
+    "chmod cdwr---r---- catalog/secrets",
+    "put catalog/secrets/pin 7",
+];
 
 fn run_all(home: &Home, lines: &[&str]) {
     for line in lines {
@@ -35,17 +42,8 @@ async fn has_history(client: &Client, key: &str) -> bool {
 async fn a_private_key_is_copied_only_for_administrators_and_a_group_of_the_same_name() {
     let hub = Hub::start("").await;
     let home = hub.site.home(2, &hub.invite(SHOP)).with_settings(AUTH);
-    run_all(
-        &hub.home,
-        &[
-            "group create tills",
-            "group add tills shop",
-            "chown root:tills catalog/secrets",
-            "chmod cdwr---r---- catalog/secrets",
-            "put catalog/secrets/pin 7",
-            "put catalog/tea 1",
-        ],
-    );
+    run_all(&hub.home, &SECRET_FOR_SHOP);
+    hub.run("put catalog/tea 1");
     let edge = start_edge(&home).await;
     run_all(
         &home,
@@ -120,4 +118,20 @@ async fn copies_and_their_past_follow_a_later_mode_above_the_mirrored_prefixes()
     hub.run("chmod cdwr---r---r catalog");
     let _edge = start_edge(&home).await;
     until_value(&at_edge, "catalog/north/kept", Some("1")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_shared_edge_fails_until_its_anonymous_readers_may_read_its_private_keys() {
+    let hub = Hub::start("").await;
+    let home = hub.site.home(2, &hub.invite("shop --pull catalog --shared"));
+    let home = home.with_settings(AUTH).with_settings("allow_anonymous_read: true\n");
+    run_all(&hub.home, &SECRET_FOR_SHOP);
+    let edge = start_edge(&home).await;
+    assert_eq!(edge.client().get(PIN).await.unwrap_err().status(), Some(404));
+    hub.until_listed(|edge| edge.error.iter().any(|it| it.contains("sharePrivateKeys"))).await;
+    edge.stop().await;
+
+    let edge = start_edge(&home.with_settings("share_private_copies: true\n")).await;
+    until_value(&edge.client(), PIN, Some("7")).await;
+    hub.until_listed(|edge| edge.state == "ok").await;
 }

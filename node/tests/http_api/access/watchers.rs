@@ -88,7 +88,7 @@ async fn a_token_that_expires_during_a_read_does_not_make_keys_look_absent() {
     node.as_root("PUT /kv/a", "1").await.expect(201);
     let database = node.running.node.database();
     let user = database.authenticator().authenticate(&token, database.now()).unwrap();
-    let settings = AccessSettings { auth: true, anonymous_read: false, anonymous_write: false };
+    let settings = AccessSettings::DEFAULT;
     let caller = Caller::of_user(user, settings);
     node.advance(Duration::from_hours(2));
     assert!(database.newest(&caller, &Key::client("a").unwrap()).await.unwrap().is_some());

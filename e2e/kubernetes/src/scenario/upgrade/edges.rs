@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{WITHIN, expect_image, image};
+use super::{CURRENT, WITHIN, expect_image, image};
 use crate::failure::{Failure, expect};
 use crate::scenario::edges::chart;
 use crate::testbed::{Agent, Cluster};
@@ -38,7 +38,10 @@ impl<'a> Edges<'a> {
     /// Moves the chart's edges to the release of these charts. They keep their stores.
     pub(super) async fn install_chart(&self, charts: &str) -> Result<(), Failure> {
         let image = image(&self.fra.testbed, charts, "kvs");
-        chart::install_from(self.fra, charts, &image, &[]).await?;
+        // The changelog's step, which the chart of the last release would refuse.
+        let is_new = charts == CURRENT;
+        let step: &[&str] = if is_new { &["--set", "sharePrivateKeys=false"] } else { &[] };
+        chart::install_from(self.fra, charts, &image, step).await?;
         expect_image(&chart::edge_pods(self.fra).await?, &image)
     }
 

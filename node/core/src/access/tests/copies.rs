@@ -51,6 +51,25 @@ fn a_private_copy_and_its_revisions_are_open_only_to_its_group_and_to_administra
 }
 
 #[test]
+fn shared_copies_can_only_be_read_and_not_those_that_the_hub_hides() {
+    let key = key("catalog/secrets/pin");
+    let settings = AccessSettings {
+        anonymous_read: true,
+        anonymous_write: true,
+        share_private_copies: true,
+        ..ON
+    };
+    let hidden = Resource { first_writer: Some(Privacy::ADMINISTRATORS.to_owner()), ..copy(&key) };
+    let decide = |action, resource: &Resource<'_>| {
+        authorize(settings, &Principal::Anonymous, action, resource, NOW)
+    };
+    assert!(decide(Action::Read, &copy(&key)).is_allowed());
+    for denied in [decide(Action::Write, &copy(&key)), decide(Action::Read, &hidden)] {
+        assert_eq!(denied, AccessDecision::Denied(Reason::PrivateCopy));
+    }
+}
+
+#[test]
 fn a_mode_further_up_restricts_a_private_copy_and_a_nearer_one_replaces_its_privacy() {
     let key = key("catalog/secrets/pin");
     for (prefix, text, expected) in [

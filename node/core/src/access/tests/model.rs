@@ -138,7 +138,7 @@ fn code(case: &Case, action: Action, key: &Key) -> AccessDecision {
     };
     let (anonymous_read, anonymous_write) = case.settings;
     authorize(
-        AccessSettings { auth: true, anonymous_read, anonymous_write },
+        AccessSettings { anonymous_read, anonymous_write, ..AccessSettings::DEFAULT },
         &principal,
         action,
         &resource,

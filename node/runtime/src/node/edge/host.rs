@@ -1,6 +1,7 @@
 //! Connects the mirror to this node's store, its clocks and the hub.
 
 mod copies;
+mod lockout;
 mod modes;
 
 use std::collections::BTreeSet;
@@ -27,6 +28,7 @@ use kvs_storage::writer::{Aborted, SubmitError, Write, WriteError};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
+use self::lockout::Lockout;
 use self::modes::PushedModes;
 use super::hidden::Recheck;
 use super::runner::enrolment::kept_file;
@@ -49,6 +51,7 @@ pub(super) struct MirrorHost {
     committed: watch::Receiver<u64>,
     recheck: Recheck,
     pushed_modes: PushedModes,
+    lockout: Lockout,
     notices: BTreeSet<Notice>,
     /// Whether the last atomic write was refused for lack of space. The monitor of the disk may see that later, or no more.
     has_lacked_space: bool,
@@ -67,6 +70,7 @@ impl MirrorHost {
             committed: node.database.writer().committed(),
             recheck: Recheck::default(),
             pushed_modes: PushedModes::default(),
+            lockout: Lockout::default(),
             notices: BTreeSet::new(),
             has_lacked_space: false,
             node,
@@ -292,6 +296,7 @@ impl Host for MirrorHost {
         }
         let results = self.node.database.write(writes).await.map_err(failed)?;
         self.node.database.edges().write().running = Some(state.clone());
+        self.lockout.check_if_due(&self.node, state).await;
         // A rejected key has changed meanwhile, which is a hint of its own.
         let mut errors = results.into_iter().filter_map(Result::err);
         let error = errors.find(|error| !matches!(error, WriteError::Rejected(_)));
@@ -316,6 +321,7 @@ impl Host for MirrorHost {
             written => written.map_err(failed)?.map_err(failed)?,
         };
         database.edges().write().running = Some(state.clone());
+        self.lockout.check_if_due(&self.node, state).await;
         Ok(())
     }
 
@@ -358,6 +364,7 @@ impl Host for MirrorHost {
     }
 
     async fn report(&mut self, state: &State) -> Result<Report, Fault> {
+        self.lockout.note_report();
         let pending_writes = self.node.pending_writes(state).await.map_err(failed)?;
         Ok(Report {
             store: self.node.store_id(),
@@ -387,7 +394,7 @@ impl Host for MirrorHost {
     }
 
     fn client_problem(&self) -> Option<String> {
-        clients::expired(&self.node)
+        clients::expired(&self.node).or_else(|| self.lockout.problem())
     }
 }
 

@@ -56,7 +56,7 @@ pub(super) fn caller_with(scopes: Vec<&str>) -> Caller {
         scopes: scopes.collect(),
     };
     let reader = AuthenticatedUser::hypothetical("ann".parse().unwrap(), rights, UnixMillis(0));
-    let settings = AccessSettings { auth: true, anonymous_read: false, anonymous_write: false };
+    let settings = AccessSettings::DEFAULT;
     Caller::of_user(reader.into(), settings)
 }
 

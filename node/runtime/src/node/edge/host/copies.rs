@@ -11,7 +11,7 @@ use kvs_storage::records::{mirrored, withdrawal};
 use kvs_storage::writer::Write;
 use kvs_system::format::shell_word;
 
-use super::{MirrorHost, failed};
+use super::{Lockout, MirrorHost, failed};
 use crate::node::edge::conflicts;
 
 /// A key at the edge that is about to be replaced.
@@ -116,7 +116,9 @@ impl MirrorHost {
         let Some(readers) = entry.readers_to_set(&old.entry) else {
             return Ok(Some((command, uuid)));
         };
-        if self.may_lock_out(old, entry).await? {
+        if Lockout::concerns(&self.node) {
+            self.lockout.note_write(entry);
+        } else if self.may_lock_out(old, entry).await? {
             self.notices.insert(Notice::PrivateAtEdge(group_as_word(entry)));
         }
         Ok(Some((Command::OwnedBy(readers.owner(), Box::new(command)), uuid)))
@@ -126,8 +128,9 @@ impl MirrorHost {
     async fn may_lock_out(&self, old: &Replaced, entry: &Entry) -> Result<bool, Fault> {
         let database = &self.node.database;
         let is_new = entry.content.is_some() && entry.readers != old.entry.readers;
-        let Some(privacy) = entry.privacy().filter(|_| is_new && database.settings().auth_enabled)
-        else {
+        let is_enforced =
+            database.settings().auth_enabled && !database.settings().share_private_copies;
+        let Some(privacy) = entry.privacy().filter(|_| is_new && is_enforced) else {
             return Ok(false);
         };
         let acl = database.acl_context(&old.key, None).await.map_err(failed)?;
