@@ -37,8 +37,9 @@ impl Report<'_> {
         let Replayed { narrowed, erased, replaced, .. } = self.replayed;
         let access = self.recorded().map_or(UNRECORDED.to_owned(), |at| {
             format!(
-                "Access that was ended after the backup stays ended, and erased values stay erased. The record of \
-                 that was last written at {}. Users, scopes and prefixes that were added since the backup are missing.",
+                "Access that was ended up to {}, when its record was last written, stays ended, and erased values stay \
+                 erased. If the record is a copy, or the nodes could not reach it since, end later access again. Users, \
+                 scopes and prefixes that were added since the backup are missing.",
                 format::utc(at.0)
             )
         });
