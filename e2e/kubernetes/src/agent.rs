@@ -4,9 +4,12 @@ mod binding;
 mod check;
 mod sessions;
 mod traffic;
+mod trust;
 mod uploads;
 
+use std::fs;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,13 +28,15 @@ use tokio::sync::Mutex;
 
 use self::binding::Binding;
 use self::traffic::Traffic;
+use self::trust::Trust;
 use crate::failure::Failure;
-use crate::load::{Answer, Ask, Check, Order};
+use crate::load::{Answer, Ask, Check, Order, Trusting};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 struct Agent {
-    http: reqwest::Client,
+    /// The CAs of the last order.
+    trust: Mutex<Trust>,
     /// The writes of all loads, so that those of earlier ones are still checked.
     ledger: Arc<Ledger>,
     traffic: Mutex<Option<Traffic>>,
@@ -44,7 +49,7 @@ type Answered = (StatusCode, String);
 /// Serves commands until SIGTERM.
 pub(crate) async fn serve(listen: SocketAddr) -> Result<(), Failure> {
     let agent = Arc::new(Agent {
-        http: client()?,
+        trust: Mutex::new(Trust::new(String::new())?),
         ledger: Arc::new(Ledger::new(Seed(0))),
         traffic: Mutex::default(),
         sessions: Mutex::default(),
@@ -71,15 +76,20 @@ pub(crate) async fn serve(listen: SocketAddr) -> Result<(), Failure> {
     Ok(axum::serve(listener, routes).with_graceful_shutdown(ending).await?)
 }
 
-/// A client without retries. Also with TLS, it uses HTTP/1.1: in HTTP/2, a request may cross with the end of its
-/// connection, and then must be sent again.
-fn client() -> Result<reqwest::Client, Failure> {
-    let client = reqwest::Client::builder().retry(reqwest::retry::never()).timeout(REQUEST_TIMEOUT);
-    Ok(client.http1_only().no_proxy().build()?)
+impl Agent {
+    /// Reads an order. Connections stay open from one order to the next, unless the CAs have changed.
+    async fn read<T: DeserializeOwned>(&self, body: &Bytes) -> Result<(T, Trust), Answered> {
+        let Trusting { authorities, order } = serde_json::from_slice(body).map_err(invalid)?;
+        let mut trust = self.trust.lock().await;
+        if trust.authorities != authorities {
+            *trust = Trust::new(authorities).map_err(invalid)?;
+        }
+        Ok((order, trust.clone()))
+    }
 }
 
-fn read<T: DeserializeOwned>(body: &Bytes) -> Result<T, Answered> {
-    serde_json::from_slice(body).map_err(|error| (StatusCode::BAD_REQUEST, error.to_string()))
+fn invalid(error: impl Into<Failure>) -> Answered {
+    (StatusCode::BAD_REQUEST, error.into().to_string())
 }
 
 fn json(value: &impl Serialize) -> Answered {
@@ -90,12 +100,12 @@ fn json(value: &impl Serialize) -> Answered {
 }
 
 async fn start(State(agent): State<Arc<Agent>>, body: Bytes) -> Result<Answered, Answered> {
-    let order: Order = read(&body)?;
+    let (order, trust): (Order, _) = agent.read(&body).await?;
     let mut traffic = agent.traffic.lock().await;
     if traffic.as_ref().is_some_and(Traffic::flows) {
         return Err((StatusCode::CONFLICT, "a load is running already".into()));
     }
-    *traffic = Some(Traffic::begin(&agent.http, &order, &agent.ledger));
+    *traffic = Some(Traffic::begin(&trust.http, &order, &agent.ledger));
     Ok((StatusCode::OK, "{}".into()))
 }
 
@@ -117,7 +127,8 @@ async fn start_sessions(
     State(agent): State<Arc<Agent>>,
     body: Bytes,
 ) -> Result<Answered, Answered> {
-    let sessions = sessions::begin(&read(&body)?).await;
+    let (order, trust) = agent.read(&body).await?;
+    let sessions = sessions::begin(&order, &trust).await;
     let sessions = sessions.map_err(|error| (StatusCode::BAD_GATEWAY, error.to_string()))?;
     *agent.sessions.lock().await = Some(sessions);
     Ok((StatusCode::OK, "{}".into()))
@@ -131,7 +142,8 @@ async fn stop_sessions(State(agent): State<Arc<Agent>>) -> Answered {
 }
 
 async fn start_binding(State(agent): State<Arc<Agent>>, body: Bytes) -> Result<Answered, Answered> {
-    let binding = Binding::begin(&read(&body)?).await;
+    let (order, trust) = agent.read(&body).await?;
+    let binding = Binding::begin(&order, &trust).await;
     *agent.binding.lock().await =
         binding.map_err(|error| (StatusCode::BAD_GATEWAY, error.to_string()))?;
     Ok((StatusCode::OK, "{}".into()))
@@ -142,25 +154,33 @@ async fn bound_states(State(agent): State<Arc<Agent>>) -> Answered {
 }
 
 async fn check(State(agent): State<Arc<Agent>>, body: Bytes) -> Result<Answered, Answered> {
-    let Check { at, token } = read(&body)?;
-    Ok(json(&check::check(&agent.http, &agent.ledger, &at, token.as_deref()).await))
+    let (Check { at, token }, trust) = agent.read(&body).await?;
+    Ok(json(&check::check(&trust.http, &agent.ledger, &at, token.as_deref()).await))
 }
 
 async fn upload(State(agent): State<Arc<Agent>>, body: Bytes) -> Result<Answered, Answered> {
-    Ok(json(&uploads::send(&agent.http, &read(&body)?).await))
+    let (uploads, trust) = agent.read(&body).await?;
+    Ok(json(&uploads::send(&trust.http, &uploads).await))
+}
+
+/// Reads a token, and the CA beside it.
+fn read_mounted(token_file: &Path) -> Result<(Option<String>, Trust), Failure> {
+    let read = |path: &Path| {
+        fs::read_to_string(path)
+            .map_err(|error| Failure::new(format!("{}: {error}", path.display())))
+    };
+    let trust = Trust::new(read(&token_file.with_file_name("ca.crt"))?)?;
+    Ok((Some(read(token_file)?.trim().to_owned()), trust))
 }
 
 async fn ask(State(agent): State<Arc<Agent>>, body: Bytes) -> Result<Answered, Answered> {
-    let Ask { method, url, body, token, token_file } = read(&body)?;
-    let unreadable = |error: std::io::Error| (StatusCode::BAD_REQUEST, error.to_string());
-    let token = match token_file {
-        Some(file) => Some(std::fs::read_to_string(file).map_err(unreadable)?.trim().to_owned()),
-        None => token,
+    let (Ask { method, url, body, token, token_file }, trust) = agent.read(&body).await?;
+    let (token, trust) = match token_file {
+        Some(file) => read_mounted(Path::new(&file)).map_err(invalid)?,
+        None => (token, trust),
     };
-    let method: Method = method
-        .parse()
-        .map_err(|_unknown| (StatusCode::BAD_REQUEST, "invalid method".to_owned()))?;
-    let request = agent.http.request(method, url).header("content-type", "application/json");
+    let method: Method = method.parse().map_err(invalid)?;
+    let request = trust.http.request(method, url).header("content-type", "application/json");
     let request = match token {
         Some(token) => request.bearer_auth(token),
         None => request,

@@ -1,5 +1,6 @@
 //! Helpers for the API server.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{Namespace, Pod};
@@ -7,7 +8,7 @@ use kube::api::{
     Api, ApiResource, DeleteParams, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams,
 };
 use kube::{Client, Error, ResourceExt};
-use kvs_operator_core::names::Names;
+use kvs_operator_core::names::{CLIENT_PORT, Names};
 use serde_json::{Value, json};
 
 use crate::failure::{Failure, expect};
@@ -161,11 +162,29 @@ pub(crate) fn expect_no_restart(pods: Vec<Pod>) -> Result<(), Failure> {
     expect(ended.is_none(), || format!("a container has ended: {ended:?}"))
 }
 
-/// URLs of the nodes in these pods.
-pub(crate) fn addresses(pods: &[Pod]) -> Vec<String> {
-    let ips = pods.iter().filter_map(|pod| pod.status.as_ref()?.pod_ip.clone());
-    ips.map(|ip| {
-        if ip.contains(':') { format!("http://[{ip}]:8080") } else { format!("http://{ip}:8080") }
-    })
-    .collect()
+/// How a client talks to a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Scheme {
+    Tls,
+    PlainHttp,
+}
+
+impl Scheme {
+    /// The URL of a Service.
+    pub(crate) fn service(self, namespace: &str, name: &str) -> String {
+        self.url(&format!("{name}.{namespace}.svc:{CLIENT_PORT}"))
+    }
+
+    /// The URLs of the nodes in these pods.
+    pub(crate) fn addresses(self, pods: &[Pod]) -> Vec<String> {
+        let ips = pods.iter().filter_map(|pod| pod.status.as_ref()?.pod_ip.as_ref()?.parse().ok());
+        ips.map(|ip| self.url(&SocketAddr::new(ip, CLIENT_PORT).to_string())).collect()
+    }
+
+    fn url(self, address: &str) -> String {
+        match self {
+            Self::Tls => format!("https://{address}"),
+            Self::PlainHttp => format!("http://{address}"),
+        }
+    }
 }

@@ -2,6 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
+/// An order, and the CAs that the agent trusts while it carries that order out.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Trusting<T> {
+    /// Their certificates, as PEM.
+    pub(crate) authorities: String,
+    pub(crate) order: T,
+}
+
 /// Request to put load on a cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Order {
@@ -87,7 +95,7 @@ pub(crate) struct Ask {
     pub(crate) body: Option<String>,
     #[serde(default)]
     pub(crate) token: Option<String>,
-    /// Path of a file with the token, in the agent's pod.
+    /// Path of a file with the token, in the agent's pod. The agent then trusts only the `ca.crt` beside that file.
     #[serde(default)]
     pub(crate) token_file: Option<String>,
 }

@@ -5,6 +5,7 @@ mod authority;
 mod bucket;
 mod cluster;
 mod gather;
+mod program;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -21,6 +22,7 @@ pub(crate) use self::agent::Agent;
 pub(crate) use self::authority::Authority;
 pub(crate) use self::bucket::Bucket;
 pub(crate) use self::cluster::Cluster;
+pub(crate) use self::program::{Delivery, Program};
 
 use crate::audit::Audit;
 use crate::failure::{Failure, expect};

@@ -7,6 +7,7 @@ use serde_json::Value;
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 
+use super::trust::Trust;
 use crate::failure::Failure;
 use crate::load::BindOrder;
 
@@ -19,8 +20,10 @@ pub(super) struct Binding {
 impl Binding {
     pub(super) async fn begin(
         BindOrder { url, token, prefix }: &BindOrder,
+        trust: &Trust,
     ) -> Result<Self, Failure> {
-        let bound = Client::new(url, Some(token))?.bind::<Value>(prefix).await?;
+        let client = Client::with_http(url, Some(token), trust.builder()?.build()?)?;
+        let bound = client.bind::<Value>(prefix).await?;
         let mut binding = Self::default();
         let states = Arc::clone(&binding.states);
         binding.following.spawn(async move {

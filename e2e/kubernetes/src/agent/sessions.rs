@@ -7,6 +7,7 @@ use kvs_client::Client;
 use kvs_testing::sessions::{Sessions, Workload};
 
 use super::REQUEST_TIMEOUT;
+use super::trust::Trust;
 use crate::failure::Failure;
 use crate::load::SessionOrder;
 
@@ -17,25 +18,19 @@ const WATCHERS: usize = 4;
 const STAY: Duration = Duration::from_millis(700);
 
 /// Starts the watchers, and then the clients.
-pub(super) async fn begin(order: &SessionOrder) -> Result<Sessions, Failure> {
+pub(super) async fn begin(order: &SessionOrder, trust: &Trust) -> Result<Sessions, Failure> {
     let mut sessions = Sessions::new(WORKLOAD);
     for _ in 0..WATCHERS {
-        sessions.add_watcher(&client(order)?, Some(STAY)).await?;
+        sessions.add_watcher(&client(order, trust)?, Some(STAY)).await?;
     }
     for number in 0..order.clients {
-        sessions.add_client(client(order)?, &format!("{}-{number}", order.agent));
+        sessions.add_client(client(order, trust)?, &format!("{}-{number}", order.agent));
     }
     Ok(sessions)
 }
 
 /// A client with a session of its own, and without connections that stay open.
-fn client(order: &SessionOrder) -> Result<Client, Failure> {
-    let http = reqwest::Client::builder()
-        .retry(reqwest::retry::never())
-        .pool_max_idle_per_host(0)
-        .http1_only()
-        .no_proxy()
-        .connect_timeout(REQUEST_TIMEOUT)
-        .read_timeout(REQUEST_TIMEOUT);
+fn client(order: &SessionOrder, trust: &Trust) -> Result<Client, Failure> {
+    let http = trust.builder()?.pool_max_idle_per_host(0).read_timeout(REQUEST_TIMEOUT);
     Ok(Client::with_http(&order.url, order.token.as_deref(), http.build()?)?)
 }

@@ -25,7 +25,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let orders =
         Agent::in_pod(testbed, namespace, &|pod| pod.name_any().starts_with("orders-")).await?;
     cluster.wait_until_settled(3, WITHIN).await?;
-    let url = format!("http://db.{namespace}.svc:8080/kv");
+    let url = format!("{}/kv", cluster.url());
     let (below, beside) = (format!("{url}/orders/a"), format!("{url}/other/a"));
     let unknown = orders.ask_as(TOKEN, "GET", &below, None).await?;
     expect(unknown.status == 401 && unknown.body.contains("identity-unmapped"), || {

@@ -14,7 +14,8 @@ pub(super) static ALL: &[Scenario] = &[
     Scenario {
         name: "create-cluster",
         criteria: "examples/kubernetes/smallest.yaml to three nodes in sync that all serve a key: 20 s, and 45 s \
-                   without an operator once the objects exist",
+                   without an operator once the objects exist; a pod reads over TLS with only its KvsUser's Secret, \
+                   and plain HTTP is refused",
         gate: true,
         requires: &[],
         run: |testbed, namespace| Box::pin(create::run(testbed, namespace)),
@@ -317,7 +318,8 @@ pub(super) static ALL: &[Scenario] = &[
         criteria: "charts, operator and nodes of the last release upgraded under load, with sessions, watchers, a \
                    KvsUser and a KvsConfigMap, in a service mesh, with a quota that fits exactly, and with another \
                    cluster applied from git: the operator requests new CRDs, pods do not change until `kubectl kvs \
-                   adopt` and can return, a schema holds throughout; no failed request, no write lost, no \
+                   adopt` and can return, a schema holds throughout; its clients move to TLS, and plain HTTP is refused, while \
+                   a program of the last release keeps watching; no failed request, no write lost, no \
                    change missed; uninstalled and reinstalled, with CRDs, data and identity kept",
         gate: false,
         requires: &[Requirement::Helm, Requirement::Plugin, Requirement::LastRelease],
@@ -365,7 +367,7 @@ pub(super) static ALL: &[Scenario] = &[
     },
     Scenario {
         name: "mesh",
-        criteria: "pods with the containers of a service mesh: a cluster created, changed, scaled and deleted without \
+        criteria: "pods with the containers of a service mesh, and plain HTTP: a cluster created, changed, scaled and deleted without \
                    a warning, no failed request; `kubectl exec` and `kubectl kvs` use the node's container",
         gate: false,
         requires: &[Requirement::AdmissionPolicies, Requirement::Plugin],
@@ -417,7 +419,7 @@ pub(super) static ALL: &[Scenario] = &[
     Scenario {
         name: "edge-changes",
         criteria: "the edges of the chart read with a token for the hub, follow wider, narrower and dropped prefixes, \
-                   start with an empty invitation, and follow TLS and a new authority at the hub",
+                   start with an empty invitation, and follow the owner's certificate and a new authority at the hub",
         gate: false,
         requires: &[Requirement::Helm],
         run: |testbed, namespace| Box::pin(edges::changes::run(testbed, namespace)),
@@ -465,8 +467,8 @@ pub(super) static ALL: &[Scenario] = &[
     },
     Scenario {
         name: "one-secret",
-        criteria: "`kvs` needs only the Secret of a KvsUser, mounted or with envFrom; a running command follows when TLS is \
-                   turned on and when the authority is renewed",
+        criteria: "`kvs` needs only the Secret of a KvsUser, mounted or with envFrom; a running command follows when the \
+                   cluster gets its owner's certificate, and when the authority is renewed",
         gate: false,
         requires: &[],
         run: |testbed, namespace| Box::pin(one_secret::run(testbed, namespace)),

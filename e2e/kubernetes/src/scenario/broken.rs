@@ -2,14 +2,15 @@
 
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::ResourceExt as _;
+use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
 
 use super::Outcome;
 use crate::failure::{Failure, expect};
 use crate::kubernetes;
-use crate::testbed::{Cluster, Testbed};
+use crate::testbed::{Authority, Cluster, Testbed};
 use crate::wait::until;
 
 /// Time until a cause is reported.
@@ -27,8 +28,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let ends = image(&cluster, &testbed.image("kvs-e2e"), "unexpected argument").await?;
     let config = configuration(&cluster).await?;
     garbled_certificate(testbed, namespace).await?;
-    let tls = json!({ "tls": { "mode": "Secret", "secretName": GARBLED } });
-    let node = change(&cluster, tls, json!({ "tls": null }), "tls.crt").await?;
+    let node = cluster.without_delay_for_clients(Box::pin(unusable_tls(&cluster))).await?;
     let report = agent.stop_without_failures().await?;
     let found = agent.find(&cluster.addresses().await?, Duration::from_secs(30)).await?;
     let (class, certificate, secret) = tokio::try_join!(
@@ -126,6 +126,19 @@ async fn configuration(cluster: &Cluster) -> Result<Named, Failure> {
     cluster.change_spec(json!({ "config": { "revisions": null } })).await?;
     cluster.wait_until_settled(3, WITHIN).await?;
     Ok(named)
+}
+
+/// The operator notices a Secret without a certificate, but only a node notices an invalid key.
+async fn unusable_tls(cluster: &Cluster) -> Result<Named, Failure> {
+    let tls = |secret: &str| json!({ "tls": { "mode": "Secret", "secretName": secret } });
+    let pods = cluster.uids().await?;
+    cluster.change_spec(tls(GARBLED)).await?;
+    cluster.wait_for_condition("Degraded", "True", "CertificateMissing", NAMED).await?;
+    expect(cluster.uids().await? == pods, || "a pod was restarted without a certificate".into())?;
+    Authority::replace_for(cluster).await?;
+    let no_key = Patch::Merge(json!({ "stringData": { "tls.key": "no key" } }));
+    cluster.of::<Secret>().patch("db-tls", &PatchParams::default(), &no_key).await?;
+    change(cluster, tls("db-tls"), json!({ "tls": null }), "tls.key").await
 }
 
 async fn class(testbed: &Testbed, namespace: &str) -> Result<Named, Failure> {

@@ -42,7 +42,7 @@ struct Shop {
 impl Shop {
     /// Pods are ready before every machine has learnt of it.
     async fn wait_for_service(&self) -> Result<(), Failure> {
-        let health = format!("https://db.{}.svc:8080/readyz", self.cluster.namespace);
+        let health = format!("{}/readyz", self.cluster.url());
         until("the Service leads to a pod", SOON, async || {
             Ok((self.agent.ask("GET", &health, None, None).await?.status == 200).then_some(()))
         })
@@ -51,7 +51,7 @@ impl Shop {
     }
 
     async fn ask(&self, method: &str, key: &str, value: Option<&str>) -> Result<String, Failure> {
-        let url = format!("https://db.{}.svc:8080/kv/{key}", self.cluster.namespace);
+        let url = format!("{}/kv/{key}", self.cluster.url());
         let answer = self.agent.ask(method, &url, value, Some(&self.token)).await?;
         expect((200..300).contains(&answer.status), || format!("{method} {key}: {answer:?}"))?;
         Ok(answer.body)
@@ -129,7 +129,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let tls = json!({ "mode": "Secret", "secretName": "db-tls" });
     let spec = json!({ "replicas": 2, "config": { "auth_enabled": true }, "tls": tls });
     cluster.make(spec).await?;
-    let agent = Agent::with_authority(testbed, namespace, "authority").await?;
+    let agent = Agent::start(testbed, namespace).await?;
     cluster.wait_until_settled(2, Duration::from_secs(90)).await?;
     let token = cluster.root_token().await?;
     let shop = Shop { cluster, agent, token };

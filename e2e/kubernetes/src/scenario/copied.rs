@@ -54,8 +54,8 @@ async fn copied(testbed: &Testbed, namespace: &str, there: &str) -> Outcome {
     let copy = start_copy(&cluster, there).await?;
     let up = copy.wait_until_settled(3, WITHIN).await?;
     let other = Agent::start(testbed, there).await?;
-    for (agent, namespace, key) in [(&other, there, "copy"), (&agent, namespace, "original")] {
-        let url = format!("http://db.{namespace}.svc:8080/kv/only-in/{key}");
+    for (agent, cluster, key) in [(&other, &copy, "copy"), (&agent, &cluster, "original")] {
+        let url = format!("{}/kv/only-in/{key}", cluster.url());
         let response = agent.ask("PUT", &url, Some("1"), None).await?;
         expect(response.status == 201, || format!("the {key} rejects writes: {}", response.body))?;
     }

@@ -1,18 +1,18 @@
-//! Creates a cluster from the smallest manifest.
+//! Creates a cluster from the smallest manifest, which is that of the README.
 
 use std::time::Duration;
 
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::ResourceExt;
 use kube::api::{Api, ListParams, Patch, PatchParams};
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::Outcome;
+use super::{Outcome, one_secret};
 use crate::failure::{Failure, expect};
 use crate::kubernetes;
-use crate::testbed::{Agent, Cluster, OPERATOR, OPERATOR_NAMESPACE, Testbed};
+use crate::testbed::{Agent, Cluster, Delivery, OPERATOR, OPERATOR_NAMESPACE, Testbed};
 use crate::wait::until;
 
 const SMALLEST: &str = include_str!("../../../../examples/kubernetes/smallest.yaml");
@@ -23,6 +23,7 @@ const DEADLINE_WITHOUT_OPERATOR: Duration = Duration::from_secs(45);
 pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let agent = Agent::start(testbed, namespace).await?;
     let with = with_operator(testbed, namespace, &agent).await?;
+    requires_tls(&Cluster::new(testbed, namespace, "db"), &agent).await?;
     let without = without_operator(testbed, namespace, &agent).await?;
     expect(with <= DEADLINE_WITH_OPERATOR && without <= DEADLINE_WITHOUT_OPERATOR, || {
         format!(
@@ -30,7 +31,10 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
              {DEADLINE_WITH_OPERATOR:?} and {DEADLINE_WITHOUT_OPERATOR:?}"
         )
     })?;
-    Ok(format!("{with:.1?} with an operator, {without:.1?} without one"))
+    Ok(format!(
+        "{with:.1?} with an operator, {without:.1?} without one; a pod read over TLS with only its KvsUser's Secret, \
+         and plain HTTP was refused"
+    ))
 }
 
 async fn with_operator(
@@ -46,6 +50,14 @@ async fn with_operator(
     Ok(began.elapsed())
 }
 
+/// The pod can only have used TLS, since every node refuses plain HTTP.
+async fn requires_tls(cluster: &Cluster, agent: &Agent) -> Result<(), Failure> {
+    one_secret::put(cluster, "dark").await?;
+    one_secret::create_user(cluster).await?;
+    one_secret::read_once(cluster, "cart", Delivery::Mount(one_secret::SECRET), "dark").await?;
+    cluster.expect_tls_required(agent, &cluster.root_token().await?).await
+}
+
 /// Stops the operator once the objects exist: pods find each other without it.
 async fn without_operator(
     testbed: &Testbed,
@@ -56,8 +68,9 @@ async fn without_operator(
     let began = Instant::now();
     kubernetes::apply(&testbed.client, namespace, &SMALLEST.replace("name: db", "name: alone"))
         .await?;
-    until("the StatefulSet exists", Duration::from_secs(20), async || {
-        Ok(cluster.of::<StatefulSet>().get_opt("alone").await?)
+    until("the StatefulSet and the CA exist", Duration::from_secs(20), async || {
+        let connection = cluster.of::<ConfigMap>().get_opt("alone-connection").await?;
+        Ok(cluster.of::<StatefulSet>().get_opt("alone").await?.zip(connection))
     })
     .await?;
     let done = alone(testbed, &cluster, agent, began).await;

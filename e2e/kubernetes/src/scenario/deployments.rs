@@ -64,8 +64,7 @@ impl Team {
                 .await
         };
         let (member, application) = (token("shop-ci-kvs").await?, token("cart-kvs").await?);
-        let (agent, url) =
-            (Agent::start(testbed, namespace).await?, format!("http://db.{namespace}.svc:8080"));
+        let (agent, url) = (Agent::start(testbed, namespace).await?, cluster.url());
         let team = Self { cluster, terminal, agent, url, member, application };
         team.shows("config/cart?raw", r#"{"limit":20}"#).await?;
         team.shows("config/cart/_schema", "minimum").await?;

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::{Outcome, drain};
 use crate::failure::{Failure, expect};
-use crate::kubernetes;
+use crate::kubernetes::{self, Scheme};
 use crate::load::Report;
 use crate::manual::{Terminal, blocks};
 use crate::testbed::{Agent, Cluster, Testbed};
@@ -246,7 +246,7 @@ pub(super) async fn network_partition(testbed: &Testbed, namespace: &str) -> Out
     let outside = machine_of(&cluster.of::<Pod>().get("agent").await?);
     let pod = pods.iter().find(|pod| machine_of(pod) != outside);
     let pod = pod.ok_or_else(|| Failure::new("all pods are on one machine"))?;
-    let (machine, there) = (machine_of(pod), kubernetes::addresses(std::slice::from_ref(pod)));
+    let (machine, there) = (machine_of(pod), Scheme::Tls.addresses(std::slice::from_ref(pod)));
     let within = Agent::on_machine(testbed, namespace, "within", &machine).await?;
     agent.load("db", 100, 0).await?;
     within.load_at(there.concat(), 100, 0).await?;

@@ -12,20 +12,20 @@ use serde_json::json;
 use self::chart::{EDGES, edge_pods, expect_value};
 use super::Outcome;
 use crate::failure::{Failure, expect};
-use crate::kubernetes;
-use crate::testbed::{Agent, Authority, Cluster, Testbed};
+use crate::kubernetes::Scheme;
+use crate::testbed::{Agent, Cluster, Testbed};
 use crate::wait::until;
 
 const WITHIN: Duration = Duration::from_mins(3);
 /// A pulled key, through the Service of the chart.
 const LOCAL: &str = "http://config:8080/kv/catalog/tea?raw";
 /// The same key at the `KvsCluster` that is an edge.
-const AT_SHOP: &str = "http://shop:8080/kv/catalog/tea?raw";
-const PULL: &str = "--pull catalog --hub https://hub:8080 --hub-ca /etc/kvs/authorities/ca.crt";
+const AT_SHOP: &str = "https://shop:8080/kv/catalog/tea?raw";
+const PULL: &str = "--pull catalog --hub https://hub:8080";
 
 pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let agent = Agent::start(testbed, namespace).await?;
-    let hub = start_hub(testbed, namespace).await?;
+    let hub = chart::start_hub(testbed, namespace).await?;
     hub.kvs(&["put", "catalog/tea", "1"]).await?;
     let machines = install_chart(&hub).await?;
     let shop = start_shop(&hub).await?;
@@ -58,20 +58,6 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
         "{machines} edges served without the hub, {restarted:.0?} after their pods were deleted; a change reached all \
          {changed:.0?} after the hub's return; a KvsCluster pushed its write from the outage"
     ))
-}
-
-async fn start_hub(testbed: &Testbed, namespace: &str) -> Result<Cluster, Failure> {
-    let authority = Authority::new(testbed, namespace, "authority").await?;
-    authority.issue(testbed, namespace, "hub-tls", &["hub".to_owned()]).await?;
-    let hub = Cluster::new(testbed, namespace, "hub");
-    let accounts = json!({ "audience": "kvs", "issuer": testbed.issuer().await? });
-    hub.make(json!({
-        "replicas": 1, "tls": { "mode": "Secret", "secretName": "hub-tls" }, "caConfigMap": "authority",
-        "config": { "auth_enabled": true, "kubernetes": accounts },
-    }))
-    .await?;
-    hub.wait_until_settled(1, WITHIN).await?;
-    Ok(hub)
 }
 
 /// Returns the number of edges.
@@ -122,7 +108,7 @@ async fn read_everywhere(
     value: &str,
 ) -> Result<Duration, Failure> {
     let ((), took) = until(&format!("all edges return {value}"), WITHIN, async || {
-        let edges = kubernetes::addresses(&edge_pods(hub).await?);
+        let edges = Scheme::PlainHttp.addresses(&edge_pods(hub).await?);
         for edge in &edges {
             expect_value(agent, &format!("{edge}/kv/catalog/tea?raw"), value).await?;
         }

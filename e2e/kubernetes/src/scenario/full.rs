@@ -37,8 +37,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let storage = json!({ "size": BEFORE, "storageClassName": CLASS });
     cluster.make(json!({ "storage": storage, "config": { "disk_reserve": RESERVE } })).await?;
     cluster.wait_until_settled(3, WITHIN).await?;
-    let mut store =
-        Store { agent, url: format!("http://db.{namespace}.svc:8080"), values: Vec::new() };
+    let mut store = Store { agent, url: cluster.url(), values: Vec::new() };
     fill_all(&cluster, &mut store).await?;
     // Once the first pod has space, the other two are not ready. The change must reach them nevertheless.
     let pods = cluster.uids().await?;

@@ -45,7 +45,7 @@ const CLUSTERS: &[&str] = &[
     "name=other,enabled=true",
     "replicas=5,storage.size=20Gi,storage.storageClassName=fast,storage.retain=Delete",
     "mode=Paused,config.log_level=debug,config.limits.value_size=2MiB",
-    "tls.mode=Secret,tls.secretName=web",
+    "tls.mode=Secret,tls.secretName=web,tls.allowPlainHttp=true",
     "hub.secretName=hub,hub.key=shop.edge",
     "service.type=NodePort,service.perPod=true,networkPolicy=false,monitoring=true,monitoringLabels.release=prometheus",
     "allowedClients[0].podSelector.matchLabels.app=shop",

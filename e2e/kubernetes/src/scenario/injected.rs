@@ -22,13 +22,14 @@ const WITHIN: Duration = Duration::from_mins(3);
 const STILL: Duration = Duration::from_secs(10);
 
 pub(super) async fn mesh(testbed: &Testbed, namespace: &str) -> Outcome {
-    let (cluster, agent) =
-        (Cluster::new(testbed, namespace, "db"), Agent::start(testbed, namespace).await?);
+    let cluster = Cluster::new(testbed, namespace, "db").over_plain_http();
+    let agent = Agent::start(testbed, namespace).await?;
     enforce(testbed, namespace, MESH).await?;
-    cluster.make(json!({})).await?;
+    // A mesh encrypts the traffic itself.
+    cluster.make(json!({ "tls": { "mode": "Off", "allowPlainHttp": true } })).await?;
     let made = cluster.wait_until_settled(3, WITHIN).await?;
     commands_reach_the_node(&cluster).await?;
-    agent.load("db", 100, 100).await?;
+    agent.load_at(cluster.url(), 100, 100).await?;
     cluster.change_spec(json!({ "config": { "revisions": 5 } })).await?;
     let changed = cluster.wait_until_settled(3, WITHIN).await?;
     cluster.change_spec(json!({ "replicas": 2 })).await?;

@@ -53,8 +53,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
 /// The node may refuse all but one, and may do so by closing a connection whose body it has not read.
 async fn uploads_fit(cluster: &Cluster) -> Result<(), Failure> {
     let agent = Agent::start(&cluster.testbed, &cluster.namespace).await?;
-    let (url, token) =
-        (format!("http://db.{}.svc:8080", cluster.namespace), cluster.root_token().await?);
+    let (url, token) = (cluster.url(), cluster.root_token().await?);
     for count in UPLOADS {
         let statuses =
             agent.upload(&Uploads { url: url.clone(), token: token.clone(), count }).await?;

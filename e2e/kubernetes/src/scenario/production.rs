@@ -13,7 +13,7 @@ use super::Outcome;
 use super::rolling::{never_two_down, replaced};
 use crate::failure::{Failure, expect};
 use crate::kubernetes;
-use crate::testbed::{Agent, Authority, Cluster, Testbed};
+use crate::testbed::{Agent, Cluster, Testbed};
 use crate::wait::until;
 
 const EXAMPLE: &str = include_str!("../../../../examples/kubernetes/production.yaml");
@@ -29,9 +29,6 @@ const LONG: usize = 40;
 const BACK: Duration = Duration::from_secs(5);
 
 pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
-    let authority = Authority::new(testbed, namespace, "authority").await?;
-    let names = [format!("orders.{namespace}.svc"), format!("*.{namespace}.svc")];
-    authority.issue(testbed, namespace, "orders-tls", &names).await?;
     let cluster = Cluster::new(testbed, namespace, "orders");
     cluster
         .create_from(
@@ -47,10 +44,9 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
             }),
         )
         .await?;
-    let agent = Agent::with_authority(testbed, namespace, "authority").await?;
+    let agent = Agent::start(testbed, namespace).await?;
     let made = cluster.wait_until_settled(5, WITHIN).await?;
-    let (token, url) =
-        (cluster.root_token().await?, format!("https://orders.{namespace}.svc:8080"));
+    let (token, url) = (cluster.root_token().await?, cluster.url());
     agent.load_as(&token, &url, LOAD).await?;
     let (changed, monitored) = tokio::try_join!(canary(&cluster), monitored(&cluster))?;
     not_monitored(&cluster).await?;

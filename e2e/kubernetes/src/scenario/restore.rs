@@ -37,7 +37,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     tokio::time::sleep(Duration::from_secs(5)).await;
     let report = agent.stop_without_failures().await?;
     let (name, size) = back_up(&old).await?;
-    put_later(&agent, namespace).await?;
+    put_later(&agent, &old).await?;
     lose(&old).await?;
     let named = absent_is_named(testbed, namespace, &bucket).await?;
     without_secret(&Cluster::new(testbed, namespace, "keyless"), spec(&bucket, &name)?).await?;
@@ -51,7 +51,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     testbed.kill_leader().await?;
     let restored = new.wait_until_settled(3, WITHIN).await?;
     let found = agent.find(&new.addresses().await?, Duration::from_secs(30)).await?;
-    expect_no_later(&agent, namespace).await?;
+    expect_no_later(&agent, &new).await?;
     let status = new.get().await?.status.unwrap_or_default();
     let skipped = status.conditions.iter().find(|one| one.type_ == "RestoreSkipped");
     expect(skipped.is_none(), || format!("after the restore: {skipped:?}"))?;
@@ -117,14 +117,14 @@ async fn set_key(cluster: &Cluster, key: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn put_later(agent: &Agent, namespace: &str) -> Result<(), Failure> {
-    let url = format!("http://db.{namespace}.svc:8080/kv/{LATER}");
+async fn put_later(agent: &Agent, cluster: &Cluster) -> Result<(), Failure> {
+    let url = format!("{}/kv/{LATER}", cluster.url());
     let put = agent.ask("PUT", &url, Some("1"), None).await?;
     expect((200..300).contains(&put.status), || format!("{put:?}"))
 }
 
-async fn expect_no_later(agent: &Agent, namespace: &str) -> Result<(), Failure> {
-    let url = format!("http://restored.{namespace}.svc:8080/kv/{LATER}");
+async fn expect_no_later(agent: &Agent, cluster: &Cluster) -> Result<(), Failure> {
+    let url = format!("{}/kv/{LATER}", cluster.url());
     let got = agent.ask("GET", &url, None, None).await?;
     expect(got.status == 404, || format!("what was written after the backup: {got:?}"))
 }

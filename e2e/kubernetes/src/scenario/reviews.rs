@@ -48,7 +48,7 @@ async fn ends_with_its_pod(testbed: &Testbed, namespace: &str) -> Outcome {
     cluster.kvs(&[&["user", "create", &user][..], &scopes].concat()).await?;
     let pod = Agent::beside(testbed, namespace, "gone").await?;
     let token = pod.bound_token(AUDIENCE).await?;
-    let url = format!("http://reviewed.{namespace}.svc:8080/kv/app/a");
+    let url = format!("{}/kv/app/a", cluster.url());
     let writes = async || agent.ask("PUT", &url, Some("1"), Some(&token)).await;
     until("the pod's token permits writes", Duration::from_secs(10), async || {
         let written = writes().await?;

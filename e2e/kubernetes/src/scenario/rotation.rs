@@ -35,9 +35,9 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let cluster = Cluster::new(testbed, namespace, "db");
     // For checking each node by its own name.
     cluster.create_from(EXAMPLE, json!({ "service": { "perPod": true } })).await?;
-    let agent = Agent::with_authority(testbed, namespace, "authority").await?;
+    let agent = Agent::start(testbed, namespace).await?;
     cluster.wait_until_settled(3, WITHIN).await?;
-    let (token, url) = (cluster.root_token().await?, format!("https://db.{namespace}.svc:8080"));
+    let (token, url) = (cluster.root_token().await?, cluster.url());
     let pods = uids(&cluster).await?;
     agent.load_as(&token, &url, LOAD).await?;
     let signed = key(&agent, &url, &token).await?;

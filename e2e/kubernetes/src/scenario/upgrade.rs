@@ -1,8 +1,10 @@
-//! Upgrades the charts, CRDs, operator and nodes of the last release, returns to its nodes, and upgrades them again.
+//! Upgrades the charts, CRDs, operator and nodes of the last release, returns to its nodes, upgrades them again, and moves
+//! their clients to TLS.
 
 mod application;
 mod edges;
 pub(super) mod sites;
+mod tls;
 
 use std::time::Duration;
 
@@ -14,7 +16,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use self::application::{Application, Load};
+use self::application::{Application, Load, SECRET};
 use super::Outcome;
 use super::gitops::Git;
 use super::helm::{SMALL, helm, uninstalled};
@@ -23,7 +25,7 @@ use super::quota::quota;
 use super::rolling::{change, never_two_down, replaced};
 use crate::failure::{Failure, expect};
 use crate::kubernetes;
-use crate::testbed::{Agent, Cluster, Testbed};
+use crate::testbed::{Agent, Cluster, Delivery, Program, Testbed};
 use crate::wait::until;
 
 const CURRENT: &str = "charts";
@@ -222,10 +224,10 @@ async fn adopt(cluster: &Cluster) -> Result<Duration, Failure> {
 async fn upgrade_and_reinstall(testbed: &Testbed, namespace: &str, old: &str) -> Outcome {
     let cluster = Cluster::new(testbed, namespace, "db");
     let agent = Agent::start(testbed, namespace).await?;
-    // As in a company with a service mesh, quotas and clusters in git. Six nodes, the agent, two operators, and one more
-    // while they are replaced.
+    // As in a company with a service mesh, quotas and clusters in git. Six nodes, the agent, the watching program, two
+    // operators, and one more while they are replaced.
     let in_mesh = join_mesh(testbed, namespace).await?;
-    quota(&cluster, &json!({ "pods": "10" })).await?;
+    quota(&cluster, &json!({ "pods": "11" })).await?;
     operator(testbed, namespace, old, Crds::Install).await?;
     release(namespace, old, &[]).await?;
     let in_git = Cluster::new(testbed, namespace, "in-git");
@@ -236,9 +238,18 @@ async fn upgrade_and_reinstall(testbed: &Testbed, namespace: &str, old: &str) ->
     let generation = async || Ok::<_, Failure>(in_git.get().await?.metadata.generation);
     let before = generation().await?.unwrap_or_default();
     let (old_nodes, new_nodes) = (testbed.released_image("kvs"), testbed.image("kvs"));
-    let application = Application::start(&cluster, &agent, LOAD).await?;
+    let plain = cluster.over_plain_http();
+    let application = Application::start(&plain, &agent, LOAD).await?;
     application.set_schema().await?;
-    application.check("installed", &old_nodes).await?;
+    // This program is never upgraded or restarted.
+    let (arguments, mount) =
+        (["watch", "settings", "--values", "--after", "start"], Delivery::Mount(SECRET));
+    let watch = Program::start(&cluster, ("watch", &old_nodes), &arguments, mount).await?;
+    let check = async |application: &Application<'_>, stage: &str, image: &str| {
+        application.check(stage, image).await?;
+        watch.wait_for_output(stage).await.map(drop)
+    };
+    check(&application, "installed", &old_nodes).await?;
     let flags = application.flags().await?;
 
     // A newer operator has a newer default image, and reports outdated CRDs.
@@ -263,18 +274,25 @@ async fn upgrade_and_reinstall(testbed: &Testbed, namespace: &str, old: &str) ->
     // The new CRDs may add defaults once.
     let edits = generation().await?.unwrap_or_default() - before;
     expect(edits <= 1, || format!("the spec in git was changed {edits} times by the upgrade"))?;
-    application.check("operator upgraded", &old_nodes).await?;
+    check(&application, "operator upgraded", &old_nodes).await?;
     expect(application.flags().await? == flags, || "the operator's upgrade changed a key".into())?;
     application.deploy_flags().await?;
     drop(git);
     removed(&in_git).await?;
     let adopted = adopt(&cluster).await?;
-    application.check("adopted", &new_nodes).await?;
+    check(&application, "adopted", &new_nodes).await?;
     let returned = change(&cluster, json!({ "image": old_nodes })).await?;
-    application.check("returned", &old_nodes).await?;
+    check(&application, "returned", &old_nodes).await?;
     change(&cluster, json!({ "image": null })).await?;
     testbed.kubectl(&["-n", namespace, "exec", "db-0", "--", "kvs", "cluster", "upgrade"]).await?;
-    application.check("upgraded again", &new_nodes).await?;
+    check(&application, "upgraded again", &new_nodes).await?;
+
+    tls::offer(&cluster).await?;
+    check(&application, "TLS is offered", &new_nodes).await?;
+    let plain_requests = application.stop().await?;
+    let application = application.move_to(&cluster).await?;
+    Box::pin(tls::require(&cluster, &application)).await?;
+    check(&application, "plain HTTP is refused", &new_nodes).await?;
     let requests = application.stop().await?;
     application.find_writes(&cluster.addresses().await?).await?;
 
@@ -290,7 +308,8 @@ async fn upgrade_and_reinstall(testbed: &Testbed, namespace: &str, old: &str) ->
     uninstalled(&cluster, "db").await?;
     Ok(format!(
         "CrdsOlder reported after {reported:.0?}, until the CRDs were updated; no pod restarted by the new operator; \
-         adopted in {adopted:.0?}, returned in {returned:.0?}, upgraded again; {requests}; \
+         adopted in {adopted:.0?}, returned in {returned:.0?}, upgraded again; over plain HTTP, {plain_requests}; \
+         over TLS, while plain HTTP was turned off, {requests}; one `kvs watch` of the last release saw every stage; \
          all uninstalled and reinstalled, settled in {back:.0?} \
          with {} keys on every node; another cluster applied from git every second; a quota of exactly these pods, {}",
         found.keys,

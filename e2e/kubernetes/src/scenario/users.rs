@@ -45,14 +45,14 @@ impl Guarded {
     async fn serves_pod(&self, name: &str) -> Result<(), Failure> {
         let Cluster { testbed, namespace, .. } = &self.cluster;
         let agent = Agent::in_pod(testbed, namespace, &|pod| pod.name_any() == name).await?;
-        let url = format!("http://db.{namespace}.svc:8080/kv/shop/from-its-pod");
+        let url = format!("{}/kv/shop/from-its-pod", self.cluster.url());
         let wrote = agent.ask_as(TOKEN, "PUT", &url, Some("1")).await?;
         expect((200..300).contains(&wrote.status), || format!("the example's pod: {wrote:?}"))
     }
 
     /// HTTP status of a request with a token.
     async fn asks(&self, method: &str, path: &str, token: &str) -> Result<u16, Failure> {
-        let url = format!("http://db.{}.svc:8080{path}", self.cluster.namespace);
+        let url = format!("{}{path}", self.cluster.url());
         let body = (method == "PUT").then_some("1");
         Ok(self.agent.ask(method, &url, body, Some(token)).await?.status)
     }

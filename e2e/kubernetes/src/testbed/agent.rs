@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use http::header::TRANSFER_ENCODING;
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::api::{Api, DeleteParams, ListParams};
 use kube::{Client, ResourceExt};
 use kvs_testing::sessions::Report as SessionReport;
@@ -13,8 +13,10 @@ use serde_json::{Value, json};
 
 use super::Testbed;
 use crate::failure::{Failure, expect};
-use crate::kubernetes;
-use crate::load::{Answer, Ask, BindOrder, Check, Checked, Order, Report, SessionOrder, Uploads};
+use crate::kubernetes::{self, Scheme};
+use crate::load::{
+    Answer, Ask, BindOrder, Check, Checked, Order, Report, SessionOrder, Trusting, Uploads,
+};
 use crate::wait::until;
 
 /// Default name of the agent's pod.
@@ -25,18 +27,9 @@ const PORT: u16 = 8082;
 const SHARE: f64 = 0.95;
 /// The usual number of clients with sessions.
 const SESSIONS: u64 = 8;
-/// Path of the CA certificates that an agent trusts.
-const AUTHORITIES: &str = "/var/run/authorities";
 
-/// Extras of an agent's pod.
-#[derive(Default)]
-struct PodExtras {
-    /// A volume named `beside`, and its mount path.
-    volume: Option<(Value, &'static str)>,
-    env: Vec<Value>,
-}
-
-/// An agent in a namespace.
+/// An agent in a namespace. It trusts the CAs that `ConfigMap`s deliver there: those of its clusters, and of an
+/// [`Authority`](super::Authority).
 #[derive(Clone)]
 pub(crate) struct Agent {
     client: Client,
@@ -47,7 +40,7 @@ pub(crate) struct Agent {
 impl Agent {
     /// Starts an agent and waits until it is ready.
     pub(crate) async fn start(testbed: &Testbed, namespace: &str) -> Result<Self, Failure> {
-        Self::start_as(testbed, namespace, NAME, None, PodExtras::default()).await
+        Self::start_as(testbed, namespace, NAME, None).await
     }
 
     /// Starts another agent on this machine.
@@ -57,7 +50,7 @@ impl Agent {
         name: &'static str,
         machine: &str,
     ) -> Result<Self, Failure> {
-        Self::start_as(testbed, namespace, name, Some(machine), PodExtras::default()).await
+        Self::start_as(testbed, namespace, name, Some(machine)).await
     }
 
     /// Starts another agent on any machine.
@@ -66,7 +59,7 @@ impl Agent {
         namespace: &str,
         name: &'static str,
     ) -> Result<Self, Failure> {
-        Self::start_as(testbed, namespace, name, None, PodExtras::default()).await
+        Self::start_as(testbed, namespace, name, None).await
     }
 
     /// A token of its ServiceAccount for this audience, valid as long as its pod exists.
@@ -98,40 +91,18 @@ impl Agent {
         Ok(())
     }
 
-    /// Starts an agent that only trusts the CA in this `ConfigMap`.
-    pub(crate) async fn with_authority(
-        testbed: &Testbed,
-        namespace: &str,
-        map: &str,
-    ) -> Result<Self, Failure> {
-        let volume = Some((json!({ "configMap": { "name": map } }), AUTHORITIES));
-        let file = format!("{AUTHORITIES}/ca.crt");
-        let env = vec![json!({ "name": "SSL_CERT_FILE", "value": file })];
-        Self::start_as(testbed, namespace, NAME, None, PodExtras { volume, env }).await
-    }
-
     async fn start_as(
         testbed: &Testbed,
         namespace: &str,
         name: &'static str,
         machine: Option<&str>,
-        beside: PodExtras,
     ) -> Result<Self, Failure> {
-        let PodExtras { volume, env } = beside;
-        let mount = |at: &str| json!({ "name": "beside", "mountPath": at, "readOnly": true });
-        let mounts: Vec<Value> = volume.iter().map(|(_, at)| mount(at)).collect();
-        let volumes = volume.into_iter().map(|(mut volume, _)| {
-            volume["name"] = json!("beside");
-            volume
-        });
-        let volumes: Vec<Value> = volumes.collect();
         let pod = json!({
             "apiVersion": "v1", "kind": "Pod",
             "metadata": { "name": name },
             "spec": {
                 "nodeName": machine,
                 "automountServiceAccountToken": false,
-                "volumes": volumes,
                 "enableServiceLinks": false,
                 "terminationGracePeriodSeconds": 1,
                 "securityContext": {
@@ -141,7 +112,6 @@ impl Agent {
                 },
                 "containers": [{
                     "name": NAME, "image": testbed.image("kvs-e2e"), "args": ["agent"],
-                    "volumeMounts": mounts, "env": env,
                     "readinessProbe": { "httpGet": { "path": "/livez", "port": PORT }, "periodSeconds": 1 },
                     "securityContext": {
                         "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true,
@@ -187,7 +157,14 @@ impl Agent {
         path: &str,
         order: &impl Serialize,
     ) -> Result<T, Failure> {
-        self.post(path, serde_json::to_vec(order)?).await
+        let authorities = self.authorities().await?;
+        self.post(path, serde_json::to_vec(&Trusting { authorities, order })?).await
+    }
+
+    async fn authorities(&self) -> Result<String, Failure> {
+        let maps: Api<ConfigMap> = Api::namespaced(self.client.clone(), &self.namespace);
+        let maps = maps.list(&ListParams::default()).await?.into_iter();
+        Ok(maps.filter_map(|map| map.data?.remove("ca.crt")).collect::<Vec<_>>().join("\n"))
     }
 
     /// Sends an order that has no parameters, and therefore no body for the agent to await.
@@ -204,7 +181,7 @@ impl Agent {
 
     /// Starts load on a cluster.
     pub(crate) async fn load(&self, cluster: &str, writes: u32, reads: u32) -> Result<(), Failure> {
-        self.load_at(format!("http://{cluster}.{}.svc:8080", self.namespace), writes, reads).await
+        self.load_at(Scheme::Tls.service(&self.namespace, cluster), writes, reads).await
     }
 
     /// Starts load on this address. Keys begin with the agent's name.
@@ -243,17 +220,16 @@ impl Agent {
         cluster: &str,
         token: Option<&str>,
     ) -> Result<(), Failure> {
-        self.start_sessions_of(SESSIONS, cluster, token).await
+        self.start_sessions_of(SESSIONS, Scheme::Tls.service(&self.namespace, cluster), token).await
     }
 
-    /// Does the same with this number of clients.
+    /// Does the same with this number of clients, at this address.
     pub(crate) async fn start_sessions_of(
         &self,
         clients: u64,
-        cluster: &str,
+        url: String,
         token: Option<&str>,
     ) -> Result<(), Failure> {
-        let url = format!("http://{cluster}.{}.svc:8080", self.namespace);
         self.wait_until_reachable(&url).await?;
         let order = SessionOrder {
             url,
@@ -355,7 +331,7 @@ impl Agent {
         self.order("ask", &Ask { method, url, body, token, token_file: None }).await
     }
 
-    /// Sends a request with the token in a file of the agent.
+    /// Sends a request with nothing but what the agent's pod has mounted: this file, and the `ca.crt` beside it.
     pub(crate) async fn ask_as(
         &self,
         token_file: &str,

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use serde_json::json;
 
@@ -72,7 +73,7 @@ impl Authority {
 
     /// Gives a cluster the Secret `NAME-tls` from a new CA, with `ca.crt` as cert-manager adds it. Returns that certificate.
     pub(crate) async fn replace_for(cluster: &Cluster) -> Result<String, Failure> {
-        let Cluster { testbed, namespace, name } = cluster;
+        let Cluster { testbed, namespace, name, .. } = cluster;
         let (authority, secret) =
             (Self::new(testbed, namespace, "authority").await?, format!("{name}-tls"));
         authority.issue(testbed, namespace, &secret, &[format!("{name}.{namespace}.svc")]).await?;
@@ -81,6 +82,17 @@ impl Authority {
         testbed
             .kubectl(&["-n", namespace, "patch", "secret", &secret, "--type=merge", "-p", &patch])
             .await?;
+        Ok(pem)
+    }
+
+    /// Does the same for a cluster that has a certificate from its store's CA, and waits until its pods have restarted.
+    pub(crate) async fn switch_to_new(cluster: &Cluster) -> Result<String, Failure> {
+        let (pem, replicas) =
+            (Self::replace_for(cluster).await?, cluster.get().await?.spec.replicas);
+        let tls = json!({ "mode": "Secret", "secretName": format!("{}-tls", cluster.name) });
+        cluster.change_spec(json!({ "tls": tls })).await?;
+        let settled = cluster.wait_until_settled(replicas, Duration::from_mins(3));
+        cluster.without_delay_for_clients(settled).await?;
         Ok(pem)
     }
 

@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
 use kube::api::{Api, DeleteParams, ListParams, Patch, PatchParams};
 use kube::{Error, ResourceExt as _};
 use kvs_operator_core::crd::KvsCluster;
 use serde_json::{Value, json};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::{Agent, Testbed};
 use crate::failure::{Failure, expect};
-use crate::kubernetes;
+use crate::kubernetes::{self, Scheme};
 use crate::wait::until;
 
 /// One `KvsCluster`.
@@ -20,12 +20,19 @@ pub(crate) struct Cluster {
     pub(crate) testbed: Testbed,
     pub(crate) namespace: String,
     pub(crate) name: String,
+    scheme: Scheme,
 }
 
 impl Cluster {
     /// A cluster, which need not exist yet.
     pub(crate) fn new(testbed: &Testbed, namespace: &str, name: &str) -> Self {
-        Self { testbed: testbed.clone(), namespace: namespace.to_owned(), name: name.to_owned() }
+        let (namespace, name) = (namespace.to_owned(), name.to_owned());
+        Self { testbed: testbed.clone(), namespace, name, scheme: Scheme::Tls }
+    }
+
+    /// The same cluster, with URLs for plain HTTP.
+    pub(crate) fn over_plain_http(&self) -> Self {
+        Self { scheme: Scheme::PlainHttp, ..self.clone() }
     }
 
     /// Starts an agent, creates the cluster `db` with three nodes, and waits until it has settled.
@@ -87,6 +94,27 @@ impl Cluster {
         self.change(json!({ "spec": spec })).await
     }
 
+    /// Before the operator gives pods another certificate or ends plain HTTP, it waits minutes for kubelets to update the
+    /// Secrets of clients. This makes it skip that wait while `doing` runs, since scenarios hurry the kubelets along.
+    pub(crate) async fn without_delay_for_clients<T>(
+        &self,
+        doing: impl Future<Output = Result<T, Failure>>,
+    ) -> Result<T, Failure> {
+        let (maps, name) = (self.of::<ConfigMap>(), format!("{}-connection", self.name));
+        let patch =
+            Patch::Merge(json!({ "metadata": { "annotations": { "kvs.kalzu.dev/since": "0" } } }));
+        let backdating = async {
+            loop {
+                maps.patch(&name, &PatchParams::default(), &patch).await?;
+                sleep(Duration::from_secs(1)).await;
+            }
+        };
+        tokio::select! {
+            fault = backdating => fault,
+            done = doing => done,
+        }
+    }
+
     /// Deletes the object.
     pub(crate) async fn delete(&self) -> Result<(), Failure> {
         self.delete_with(&DeleteParams::default()).await
@@ -121,9 +149,14 @@ impl Cluster {
         Ok(self.of().list(&ListParams::default().labels(&self.label())).await?.items)
     }
 
+    /// The URL of its Service.
+    pub(crate) fn url(&self) -> String {
+        self.scheme.service(&self.namespace, &self.name)
+    }
+
     /// URLs of its nodes.
     pub(crate) async fn addresses(&self) -> Result<Vec<String>, Error> {
-        Ok(kubernetes::addresses(&self.pods().await?))
+        Ok(self.scheme.addresses(&self.pods().await?))
     }
 
     /// Erases the status, as a restore from a backup does, if the object has this version.
@@ -229,6 +262,22 @@ impl Cluster {
         })
         .await
         .map(drop)
+    }
+
+    /// Checks that no node serves a request with this token over plain HTTP.
+    pub(crate) async fn expect_tls_required(
+        &self,
+        agent: &Agent,
+        token: &str,
+    ) -> Result<(), Failure> {
+        let plain = self.over_plain_http();
+        for node in plain.addresses().await?.into_iter().chain([plain.url()]) {
+            let answer = agent.ask("GET", &format!("{node}/api/whoami"), None, Some(token)).await?;
+            expect(answer.status >= 400 && answer.body.contains("tls-required"), || {
+                format!("a token over plain HTTP gets {answer:?} from {node}")
+            })?;
+        }
+        Ok(())
     }
 
     /// Waits for a condition; returns its reason and message.

@@ -11,8 +11,8 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
 use super::*;
-use crate::agent::client;
 use crate::agent::traffic::Traffic;
+use crate::agent::trust::Trust;
 use crate::load::Order;
 
 /// The values that were written to each key, the last one at the end.
@@ -31,7 +31,7 @@ async fn write(State(store): State<Store>, Path(key): Path<String>, value: Bytes
 
 #[tokio::test]
 async fn a_lost_write_of_the_load_is_found() {
-    let (store, http) = (Store::default(), client().unwrap());
+    let (store, http) = (Store::default(), Trust::new(String::new()).unwrap().http);
     let routes = Router::new().route("/kv/{*key}", get(read).put(write)).with_state(store.clone());
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());

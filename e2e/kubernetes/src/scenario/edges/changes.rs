@@ -11,7 +11,7 @@ use crate::scenario::Outcome;
 use crate::testbed::{Agent, Authority, Cluster, Testbed};
 use crate::wait::until;
 
-const NARROW: &str = "--hub http://hub:8080 --pull config/web --pull flags";
+const NARROW: &str = "--hub https://hub:8080 --pull config/web --pull flags";
 const FILES: &str =
     "--edge-ca-file /etc/kvs/connection/ca.crt --edge-url-file /etc/kvs/connection/url";
 /// The Secret of a `KvsUser`.
@@ -21,7 +21,7 @@ const API: &str = "/kv/config/api/a?raw";
 
 pub(in crate::scenario) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let agent = Agent::start(testbed, namespace).await?;
-    let hub = chart::start_plain_hub(testbed, namespace).await?;
+    let hub = chart::start_hub(testbed, namespace).await?;
     for key in ["config/web/a", "config/api/a", "flags/a"] {
         put(&hub, key, "first").await?;
     }
@@ -37,9 +37,9 @@ pub(in crate::scenario) async fn run(testbed: &Testbed, namespace: &str) -> Outc
         ("a token for the hub", read_with_tokens(&hub, &agent).await),
         ("an empty invitation", start_with_empty_invitation(&hub, &agent).await),
         ("changed prefixes", change_prefixes(&hub, &agent).await),
-        ("TLS and a new authority", change_authority(&hub, &agent).await),
+        ("another certificate and a new authority", change_authority(&hub, &agent).await),
     ])?;
-    Ok("the edges ignored tokens for the hub, and followed their prefixes, TLS and a new authority"
+    Ok("the edges ignored tokens for the hub, and followed their prefixes, the owner's certificate and a new authority"
         .to_owned())
 }
 
@@ -101,7 +101,7 @@ async fn change_prefixes(hub: &Cluster, agent: &Agent) -> Result<(), Failure> {
         Ok(history["items"][0]["uuid"].as_str().map(|uuid| format!("{flag}?revision={uuid}")))
     };
     let (revision, _) = until("the Service lists the history of a key", SOON, locate).await?;
-    chart::invite(hub, "--hub http://hub:8080 --pull config").await?;
+    chart::invite(hub, "--hub https://hub:8080 --pull config").await?;
     until_all_answer(hub, agent, API, (200, "first")).await?;
     put(hub, "config/web/a", "widened").await?;
     until_all_answer(hub, agent, WEB, (200, "widened")).await?;
@@ -118,12 +118,10 @@ async fn change_prefixes(hub: &Cluster, agent: &Agent) -> Result<(), Failure> {
 
 async fn change_authority(hub: &Cluster, agent: &Agent) -> Result<(), Failure> {
     chart::invite(hub, &format!("{NARROW} {FILES}")).await?;
-    Authority::replace_for(hub).await?;
-    hub.change_spec(json!({ "tls": { "mode": "Secret", "secretName": "hub-tls" } })).await?;
-    hub.wait_until_settled(1, WITHIN).await?;
-    user_secret(hub, "url", |url| url.starts_with("https:")).await?;
-    put(hub, "config/web/a", "encrypted").await?;
-    until_all_answer(hub, agent, WEB, (200, "encrypted")).await?;
+    let authority = Authority::switch_to_new(hub).await?;
+    user_secret(hub, "ca.crt", |pem| pem.trim() == authority.trim()).await?;
+    put(hub, "config/web/a", "switched").await?;
+    until_all_answer(hub, agent, WEB, (200, "switched")).await?;
 
     let authority = Authority::replace_for(hub).await?;
     // Open connections would hide the change.

@@ -1,4 +1,5 @@
-//! The release `config` of the chart `kvs-edge`, in the namespace of its hub.
+//! The release `config` of the chart `kvs-edge`, in the namespace of its hub. Its edges serve their own machine, with
+//! plain HTTP.
 
 use std::time::{Duration, SystemTime};
 
@@ -8,7 +9,7 @@ use kube::api::ListParams;
 use serde_json::json;
 
 use crate::failure::{Failure, expect};
-use crate::kubernetes;
+use crate::kubernetes::{self, Scheme};
 use crate::scenario::helm::helm;
 use crate::testbed::{Agent, Cluster, Testbed};
 use crate::wait::until;
@@ -20,11 +21,8 @@ pub(super) const INVITATION: &str = "config-hub";
 /// For a change that needs no restart of the hub. An edge tries again within half a minute.
 pub(super) const SOON: Duration = Duration::from_secs(75);
 
-/// Starts a hub without TLS, which accepts the tokens of ServiceAccounts.
-pub(super) async fn start_plain_hub(
-    testbed: &Testbed,
-    namespace: &str,
-) -> Result<Cluster, Failure> {
+/// Starts a hub that accepts the tokens of ServiceAccounts.
+pub(super) async fn start_hub(testbed: &Testbed, namespace: &str) -> Result<Cluster, Failure> {
     let hub = Cluster::new(testbed, namespace, "hub");
     let accounts = json!({ "audience": "kvs", "issuer": testbed.issuer().await? });
     let config = json!({ "auth_enabled": true, "kubernetes": accounts, "drain_delay": "1s" });
@@ -125,7 +123,7 @@ pub(in crate::scenario) async fn until_all_answer(
         let pods = edge_pods(hub).await?;
         let are_ready = !pods.is_empty() && pods.iter().all(kubernetes::is_ready);
         expect(are_ready, || "an edge is not ready".into())?;
-        for edge in kubernetes::addresses(&pods) {
+        for edge in Scheme::PlainHttp.addresses(&pods) {
             let answer = agent.ask("GET", &format!("{edge}{path}"), None, None).await?;
             if answer.status != status || !answer.body.contains(text) {
                 refresh_mounts(hub).await?;

@@ -9,12 +9,12 @@ use serde_json::json;
 use super::WITHIN;
 use super::chart::{self, SOON, edge_pods, kubectl, until_all_answer};
 use crate::failure::{Failure, check_steps, expect};
-use crate::kubernetes::{self, is_ready};
+use crate::kubernetes::{Scheme, is_ready};
 use crate::scenario::Outcome;
 use crate::testbed::{Agent, Cluster, Testbed};
 use crate::wait::until;
 
-const PULL: &str = "--hub http://hub:8080 --pull config";
+const PULL: &str = "--hub https://hub:8080 --pull config";
 const KEY: &str = "/kv/config/a?raw";
 /// Node objects without a kubelet, and their systems.
 const ABSENT: [(&str, &str); 2] = [("kvs-e2e-dead", "linux"), ("kvs-e2e-windows", "windows")];
@@ -25,7 +25,7 @@ const PROBED: Duration = Duration::from_secs(8);
 
 pub(in crate::scenario) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let agent = Agent::start(testbed, namespace).await?;
-    let hub = chart::start_plain_hub(testbed, namespace).await?;
+    let hub = chart::start_hub(testbed, namespace).await?;
     hub.kvs(&["put", "config/a", "1"]).await?;
     chart::invite(&hub, PULL).await?;
     chart::install(&hub, &[]).await?;
@@ -122,7 +122,7 @@ async fn check_stopped(hub: &Cluster, agent: &Agent, serving: usize) -> Result<(
     let refuses = async || {
         let mut pods = edge_pods(hub).await?;
         pods.retain(is_bad);
-        let Some(edge) = kubernetes::addresses(&pods).pop() else { return Ok(None) };
+        let Some(edge) = Scheme::PlainHttp.addresses(&pods).pop() else { return Ok(None) };
         let answer = agent.ask("GET", &format!("{edge}/readyz"), None, None).await?;
         expect(answer.status == 503 && answer.body.contains("first copy"), || format!("{answer:?}"))
             .map(Some)
@@ -154,7 +154,7 @@ async fn stays(
 async fn replace_prefixes_offline(hub: &Cluster, agent: &Agent) -> Result<(), Failure> {
     // Nothing listens on this port, so the hub is away for the edges. With their present name, they would get the new
     // prefix from the hub and copy it before the Secret arrives.
-    let away = "away --shared --hub http://hub:8079 --pull other";
+    let away = "away --shared --hub https://hub:8079 --pull other";
     chart::store_invitation(hub, chart::INVITATION, away).await?;
     until_all_answer(hub, agent, "/kv/other/a", (503, "")).await?;
     stays(hub, |pods| expect(pods.iter().all(is_ready), || "an edge became unready".into())).await

@@ -92,8 +92,15 @@ pub(super) static SPECS: &[InvalidManifest] = &[
     ),
     wrong("caConfigMap: ''", "at least 1 chars"),
     wrong("tls: {mode: Secret}", "must name a Secret with tls.crt and tls.key"),
-    wrong("tls: {secretName: web}", "write mode: Secret, or leave the name out"),
-    wrong("tls: {mode: 'On', secretName: web}", "supported values: \"Off\", \"Secret\""),
+    wrong(
+        "tls: {secretName: web}",
+        "spec.tls.secretName has no effect unless spec.tls.mode is Secret",
+    ),
+    wrong("tls: {mode: 'On', secretName: web}", "supported values: \"Auto\", \"Secret\", \"Off\""),
+    wrong(
+        "tls: {mode: 'Off', allowPlainHttp: false}",
+        "spec.tls.mode is Off, so clients need plain HTTP",
+    ),
     wrong("resources: {requests: {memory: lots}}", "write a number and a unit, such as 500m"),
     wrong("resources: {limits: {cpu: two}}", "write a number and a unit, such as 500m"),
     wrong("nodeSelector: [fast]", "must be of type object"),
@@ -220,4 +227,8 @@ pub(super) static CHANGES: &[(&str, InvalidManifest)] = &[
         ),
     ),
     ("identitySecret: a", wrong(FROM_BACKUP, "create another KvsCluster")),
+    (
+        "tls: {mode: 'Off'}",
+        wrong("tls: {mode: Auto}", "the clients of this cluster use plain HTTP"),
+    ),
 ];

@@ -1,7 +1,5 @@
-//! The commands of docs/operate/edges-kubernetes.md, with a hub whose certificate comes from a private authority.
+//! The commands of docs/operate/edges-kubernetes.md.
 
-use k8s_openapi::api::core::v1::Secret;
-use kube::api::{Patch, PatchParams};
 use serde_json::json;
 
 use super::WITHIN;
@@ -9,7 +7,7 @@ use crate::failure::{Failure, expect};
 use crate::kubernetes;
 use crate::manual::{Terminal, blocks};
 use crate::scenario::Outcome;
-use crate::testbed::{Agent, Authority, Cluster, Testbed};
+use crate::testbed::{Agent, Cluster, Testbed};
 use crate::wait::until;
 
 /// The page's namespace of the readers. The `KvsCluster` that becomes an edge is there too, and has the same name.
@@ -50,18 +48,9 @@ async fn both_kinds(hub: &Cluster, shop: &Cluster) -> Outcome {
 }
 
 async fn start_hub(hub: &Cluster) -> Result<(), Failure> {
-    let Cluster { testbed, namespace, .. } = hub;
-    let authority = Authority::new(testbed, namespace, "authority").await?;
-    authority.issue(testbed, namespace, "db-tls", &[format!("db.{namespace}.svc")]).await?;
-    // As cert-manager does.
-    let patch = Patch::Merge(json!({ "stringData": { "ca.crt": authority.certificate()? } }));
-    hub.of::<Secret>().patch("db-tls", &PatchParams::default(), &patch).await?;
-    let accounts = json!({ "audience": "kvs", "issuer": testbed.issuer().await? });
-    hub.make(json!({
-        "replicas": 1, "tls": { "mode": "Secret", "secretName": "db-tls" },
-        "config": { "auth_enabled": true, "kubernetes": accounts },
-    }))
-    .await?;
+    let accounts = json!({ "audience": "kvs", "issuer": hub.testbed.issuer().await? });
+    let config = json!({ "auth_enabled": true, "kubernetes": accounts });
+    hub.make(json!({ "replicas": 1, "config": config })).await?;
     hub.wait_until_settled(1, WITHIN).await.map(drop)
 }
 
@@ -85,12 +74,11 @@ async fn on_every_machine(hub: &Cluster, reader: &Agent) -> Result<(), Failure> 
 async fn cluster_as_edge(hub: &Cluster, shop: &Cluster, reader: &Agent) -> Result<(), Failure> {
     hub.kvs(&["put", "catalog/tea", "1"]).await?;
     let terminal = Terminal::with_contexts(&[("shop", shop), ("hub", hub)]).await?;
-    // The page asks for `--hub-ca` if the authority is private.
-    let address = format!("https://db.{}.svc:8080 --hub-ca /etc/kvs/tls/ca.crt", hub.namespace);
-    let commands = blocks::CLUSTER_AS_EDGE.read()?.replace("https://kvs.example.org", &address)?;
+    let commands =
+        blocks::CLUSTER_AS_EDGE.read()?.replace("https://kvs.example.org", &hub.url())?;
     terminal.run(&commands).await?;
     shop.wait_until_settled(1, WITHIN).await?;
-    wait_for_one(reader, "http://shop:8080/kv/catalog/tea").await?;
+    wait_for_one(reader, &format!("{}/kv/catalog/tea", shop.url())).await?;
     shop.kvs(&["put", "shops/17/sold", "7"]).await?;
     until("the hub has the write of the edge", WITHIN, async || {
         Ok((hub.kvs(&["get", "shops/17/sold"]).await?.trim() == "7").then_some(()))

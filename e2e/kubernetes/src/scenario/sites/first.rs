@@ -27,7 +27,7 @@ const SOON: Duration = Duration::from_secs(20);
 pub(in crate::scenario) async fn deletes_user(testbed: &Testbed, namespace: &str) -> Outcome {
     with_sites(testbed, namespace, async |fra, iad| {
         let agent = Agent::start(testbed, namespace).await?;
-        let url = format!("http://db.{}.svc:8080/kv/shop/lamp", iad.namespace);
+        let url = format!("{}/kv/shop/lamp", iad.url());
         let write_gets = async |token: &str, status: u16, when: &str| {
             until(&format!("{when}, a write gets {status}"), SOON, async || {
                 let answer = agent.ask("PUT", &url, Some("1"), Some(token)).await?;

@@ -90,7 +90,7 @@ async fn set_ingress(site: &Cluster, ingress: Value) -> Result<(), Failure> {
 async fn rotate(fra: &Cluster, iad: &Cluster, terminal: &Terminal) -> Result<Duration, Failure> {
     say("rotating the secret");
     let (agent, began) = (Agent::start(&fra.testbed, &fra.namespace).await?, Instant::now());
-    let (token, url) = (fra.root_token().await?, format!("http://db.{}.svc:8080", fra.namespace));
+    let (token, url) = (fra.root_token().await?, fra.url());
     agent.load_as(&token, &url, 20).await?;
     terminal.run(&blocks::ROTATE_AT_SITES.read()?).await?;
     for step in ["step add", "step promote 2", "step drop 2"] {

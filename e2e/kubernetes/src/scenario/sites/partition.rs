@@ -123,12 +123,8 @@ async fn wait_until_equal(sites: [&Site; 2], members: usize) -> Result<(), Failu
 }
 
 impl Site {
-    fn url(&self) -> String {
-        format!("http://db.{}.svc:8080", self.cluster.namespace)
-    }
-
     async fn start_clients(&self) -> Result<(), Failure> {
-        self.agent.load_as(&self.token, &self.url(), RATE).await?;
+        self.agent.load_as(&self.token, &self.cluster.url(), RATE).await?;
         self.agent.start_sessions("db", Some(&self.token)).await
     }
 
@@ -147,7 +143,7 @@ impl Site {
         body: Option<&str>,
         status: u16,
     ) -> Result<String, Failure> {
-        let url = format!("{}/kv/{key}", self.url());
+        let url = format!("{}/kv/{key}", self.cluster.url());
         let answer = self.agent.ask(method, &url, body, Some(&self.token)).await?;
         expect(answer.status == status, || format!("{method} {key}: {answer:?}"))?;
         Ok(answer.body)

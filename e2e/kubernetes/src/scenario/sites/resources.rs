@@ -44,7 +44,7 @@ pub(super) async fn apply_at_both(
         expect(copy.values().eq(["dark"]), || format!("the copy at {name} has {copy:?}"))?;
         let mut secret = site.of::<Secret>().get("cart").await?.data.unwrap_or_default();
         let token = String::from_utf8(secret.remove("token").unwrap_or_default().0)?;
-        let url = format!("http://db.{}.svc:8080/kv/shop/{name}", iad.namespace);
+        let url = format!("{}/kv/shop/{name}", iad.url());
         let written = at_iad.ask("PUT", &url, Some("1"), Some(&token)).await?;
         expect(written.status == 201, || format!("with the token of {name}: {written:?}"))?;
     }

@@ -38,6 +38,7 @@ kind: KvsConfigMap
 metadata: {name: flags}
 spec: {cluster: db, prefix: flags, source: configMap}
 ";
+pub(super) const SECRET: &str = "shop";
 const SCHEMA: &str = r#"{"type": "string"}"#;
 const SOON: Duration = Duration::from_mins(1);
 
@@ -52,7 +53,7 @@ pub(super) struct Load {
 pub(super) struct Application<'a> {
     cluster: &'a Cluster,
     agent: &'a Agent,
-    url: String,
+    load: Load,
     token: String,
     root_token: String,
 }
@@ -65,14 +66,27 @@ impl<'a> Application<'a> {
     ) -> Result<Self, Failure> {
         kubernetes::apply(&cluster.testbed.client, &cluster.namespace, MANIFEST).await?;
         let (token, _) = until("the user has a token", SOON, async || {
-            Ok(cluster.of::<Secret>().get("shop").await?.data.unwrap_or_default().remove("token"))
+            Ok(cluster.of::<Secret>().get(SECRET).await?.data.unwrap_or_default().remove("token"))
         })
         .await?;
         let (token, root_token) = (String::from_utf8(token.0)?, cluster.root_token().await?);
-        let url = format!("http://db.{}.svc:8080", cluster.namespace);
-        agent.load_as(&token, &url, load.rate).await?;
-        agent.start_sessions_of(load.sessions, "db", Some(&token)).await?;
-        Ok(Self { cluster, agent, url, token, root_token })
+        Self { cluster, agent, load, token, root_token }.start_clients().await
+    }
+
+    /// Starts the stopped clients again with their first token, at the URLs of this cluster.
+    pub(super) async fn move_to(self, cluster: &'a Cluster) -> Result<Self, Failure> {
+        Self { cluster, ..self }.start_clients().await
+    }
+
+    async fn start_clients(self) -> Result<Self, Failure> {
+        let (url, Load { rate, sessions }) = (self.cluster.url(), self.load);
+        self.agent.load_as(&self.token, &url, rate).await?;
+        self.agent.start_sessions_of(sessions, url, Some(&self.token)).await?;
+        Ok(self)
+    }
+
+    pub(super) async fn expect_tls_required(&self) -> Result<(), Failure> {
+        self.cluster.expect_tls_required(self.agent, &self.token).await
     }
 
     /// Checks that all pods have this image, that the token keeps its limits, that the schema holds, and that the
@@ -81,9 +95,10 @@ impl<'a> Application<'a> {
         expect_image(&self.cluster.pods().await?, image)
             .map_err(|failure| Failure::new(format!("{stage}: {failure}")))?;
         self.check_schema(stage).await?;
-        let refused = self.put(&self.url, "other", "1").await?;
+        let refused = self.put(&self.cluster.url(), "other", "1").await?;
         expect(refused.status == 403, || format!("{stage}: outside of its scopes: {refused:?}"))?;
-        let written = self.put(&self.url, "settings/stage", &format!("{stage:?}")).await?;
+        let written =
+            self.put(&self.cluster.url(), "settings/stage", &format!("{stage:?}")).await?;
         expect(matches!(written.status, 200..300), || {
             format!("{stage}: a write gets {written:?}")
         })?;
@@ -103,7 +118,12 @@ impl<'a> Application<'a> {
     pub(super) async fn flags(&self) -> Result<String, Failure> {
         let answer = self
             .agent
-            .ask("GET", &format!("{}/kv/flags/beta", self.url), None, Some(&self.root_token))
+            .ask(
+                "GET",
+                &format!("{}/kv/flags/beta", self.cluster.url()),
+                None,
+                Some(&self.root_token),
+            )
             .await?;
         expect(answer.status == 200, || format!("the flag is {answer:?}")).map(|()| answer.body)
     }
@@ -183,7 +203,7 @@ impl<'a> Application<'a> {
     }
 
     pub(super) async fn set_schema(&self) -> Result<(), Failure> {
-        let url = format!("{}/kv/settings/_schema", self.url);
+        let url = format!("{}/kv/settings/_schema", self.cluster.url());
         let answer = self.agent.ask("PUT", &url, Some(SCHEMA), Some(&self.root_token)).await?;
         expect(answer.status < 300, || format!("the schema is refused: {answer:?}"))
     }

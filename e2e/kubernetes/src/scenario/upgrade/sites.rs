@@ -63,6 +63,8 @@ pub(in crate::scenario) async fn run(testbed: &Testbed, namespace: &str) -> Outc
 }
 
 async fn upgrade_and_return(fra: &Cluster, iad: &Cluster, old: &str) -> Outcome {
+    // The nodes of the last release have no certificate, and the sites return to them.
+    let (fra, iad) = (&fra.over_plain_http(), &iad.over_plain_http());
     let at_fra = Agent::beside(&fra.testbed, &fra.namespace, "fra").await?;
     let at_iad = Agent::beside(&iad.testbed, &iad.namespace, "iad").await?;
     install_operator(fra, old, Crds::Install).await?;
