@@ -1,7 +1,13 @@
 //! Metrics of the operator.
 
 use std::sync::atomic::AtomicI64;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use kube::ResourceExt as _;
+use kube::core::DeserializeGuard;
+use kube::runtime::reflector::Store;
+use kvs_operator_core::crd::KvsCluster;
+use kvs_operator_core::status::is_down;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter;
@@ -30,6 +36,16 @@ struct ErrorLabels {
     reason: &'static str,
 }
 
+/// Prometheus would rename the label `namespace`, and many installations give `cluster` a meaning of their own.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct ClusterLabels {
+    cluster_name: String,
+    cluster_namespace: String,
+}
+
+/// The `KvsCluster`s that one controller watches.
+type Clusters = Store<DeserializeGuard<KvsCluster>>;
+
 #[derive(Debug)]
 pub struct Metrics {
     registry: Registry,
@@ -41,6 +57,9 @@ pub struct Metrics {
     leader: Gauge<i64, AtomicI64>,
     missing_fields: Gauge<i64, AtomicI64>,
     memory: Gauge<i64, AtomicI64>,
+    down: Family<ClusterLabels, Gauge<i64, AtomicI64>>,
+    /// They are read for each response, since no reconciliation follows the deletion of a cluster.
+    clusters: Mutex<Vec<Clusters>>,
 }
 
 impl Default for Metrics {
@@ -71,6 +90,9 @@ impl Default for Metrics {
         let memory = Gauge::default();
         let text = "Resident memory of the process";
         registry.register_with_unit("resident_memory", text, Unit::Bytes, memory.clone());
+        let down = Family::<ClusterLabels, Gauge<i64, AtomicI64>>::default();
+        let text = "1 for a KvsCluster that has had data and should run, but has no ready pod";
+        registry.register("cluster_down", text, down.clone());
         Self {
             registry,
             reconciles,
@@ -81,6 +103,8 @@ impl Default for Metrics {
             leader,
             missing_fields,
             memory,
+            down,
+            clusters: Mutex::default(),
         }
     }
 }
@@ -103,6 +127,18 @@ impl Metrics {
 
     pub fn set_leader(&self, leads: bool) {
         self.leader.set(i64::from(leads));
+        if !leads {
+            self.clusters().clear();
+        }
+    }
+
+    /// Reports these clusters for as long as this operator leads, which is when their watch runs.
+    pub fn report_clusters(&self, clusters: Clusters) {
+        self.clusters().push(clusters);
+    }
+
+    fn clusters(&self) -> MutexGuard<'_, Vec<Clusters>> {
+        self.clusters.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub fn set_missing_fields(&self, fields: usize) {
@@ -111,9 +147,21 @@ impl Metrics {
 
     pub fn text(&self) -> String {
         self.memory.set(resident().unwrap_or_default());
+        // The lock also keeps another request from clearing the series before they are encoded.
+        let watched = self.clusters();
+        let clusters: Vec<_> = watched.iter().flat_map(Store::state).collect();
+        self.down.clear();
+        for cluster in clusters.iter().filter_map(|cluster| cluster.0.as_ref().ok()) {
+            let labels = ClusterLabels {
+                cluster_name: cluster.name_any(),
+                cluster_namespace: cluster.namespace().unwrap_or_default(),
+            };
+            self.down.get_or_create(&labels).set(i64::from(is_down(cluster)));
+        }
         let mut text = String::new();
         // Writing to a String cannot fail.
         let _ = encode(&mut text, &self.registry);
+        drop(watched);
         text
     }
 }
@@ -145,11 +193,41 @@ fn resident() -> Option<i64> {
 
 #[cfg(test)]
 mod tests {
+    use kube::runtime::{reflector, watcher};
+    use serde_json::json;
+
     use super::*;
+
+    fn cluster() -> DeserializeGuard<KvsCluster> {
+        let metadata = json!({ "name": "db", "namespace": "shop" });
+        let object = json!({ "metadata": metadata, "spec": { "storage": { "size": "1Gi" } } });
+        serde_json::from_value(object).unwrap()
+    }
+
+    /// Also returns the writer of the store, which has one cluster.
+    fn with_cluster() -> (Metrics, reflector::store::Writer<DeserializeGuard<KvsCluster>>) {
+        let (metrics, (clusters, mut writer)) = (Metrics::default(), reflector::store());
+        writer.apply_watcher_event(&watcher::Event::Apply(cluster()));
+        metrics.report_clusters(clusters);
+        (metrics, writer)
+    }
+
+    #[test]
+    fn a_cluster_is_reported_until_it_is_deleted_or_another_operator_leads() {
+        const SERIES: &str =
+            r#"kvs_operator_cluster_down{cluster_name="db",cluster_namespace="shop"} 0"#;
+        let (metrics, mut writer) = with_cluster();
+        assert!(metrics.text().contains(SERIES));
+        writer.apply_watcher_event(&watcher::Event::Delete(cluster()));
+        assert!(!metrics.text().contains(SERIES));
+        writer.apply_watcher_event(&watcher::Event::Apply(cluster()));
+        metrics.set_leader(false);
+        assert!(!metrics.text().contains(SERIES));
+    }
 
     #[test]
     fn metrics_of_dashboards_and_alerts_exist() {
-        let metrics = Metrics::default();
+        let (metrics, _writer) = with_cluster();
         metrics.count_step("Rollout");
         metrics.count_error("KvsCluster", "api");
         drop(metrics.start_reconcile("KvsCluster"));

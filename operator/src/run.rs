@@ -140,6 +140,7 @@ fn controller(
 ) -> impl futures_util::Stream<Item = ReconcileResult> + Send + use<> {
     let client = &ctx.client;
     let controller = controller_of::<KvsCluster>(ctx, namespace);
+    ctx.metrics.report_clusters(controller.store());
     let reconcile = in_turn(controller.store(), reconcile);
     let lost = triggers::missing_identities(controller.store(), ctx.clone());
     let supporting =

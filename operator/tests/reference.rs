@@ -9,6 +9,7 @@ mod markdown;
 pub mod metrics;
 
 use clap::CommandFactory as _;
+use kube::runtime::{reflector, watcher};
 use kvs_operator::metrics::Metrics;
 use kvs_operator::plugin;
 use kvs_operator::settings::Settings;
@@ -35,6 +36,10 @@ fn generated_reference_of_the_metrics_is_committed() {
     operator.count_step("Rollout");
     operator.count_error("KvsCluster", "api");
     drop(operator.start_reconcile("KvsCluster"));
+    let (clusters, mut writer) = reflector::store();
+    let cluster = r#"{ "metadata": { "name": "db" }, "spec": { "storage": { "size": "1Gi" } } }"#;
+    writer.apply_watcher_event(&watcher::Event::Apply(serde_json::from_str(cluster).unwrap()));
+    operator.report_clusters(clusters);
     let found = metrics::parse(&operator.text());
     let registered = include_str!("../src/metrics.rs").matches("registry.register").count();
     assert_eq!(found.len(), registered, "give each metric a series above");

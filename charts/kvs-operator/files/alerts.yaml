@@ -49,16 +49,24 @@ groups:
   - alert: KvsClusterDown
     # KvsNodeDown needs a node that reports the others. Here, a target counts as a node if it has served within a day, or
     # while this alert lasts. A deleted or hibernated cluster has no targets, and an edge may be offline.
+    # Pending pods are no targets either, so the operator reports its clusters too. Its series gets the labels of the
+    # cluster's first pod, so that an outage that both see raises no additional alert.
     expr: |-
       max by (namespace, job, pod) (up)
       and on (namespace, job, pod) (max_over_time(kvs_mode{mode!="syncing"}[1d]) == 1 or ALERTS{alertname="KvsClusterDown"})
       unless on (namespace, job) kvs_mode{mode!="syncing"} == 1
       unless on (namespace, job) max_over_time(kvs_edge_failing[1d])
+      or max by (namespace, job, pod) (
+        label_replace(label_replace(label_replace(max by (cluster_namespace, cluster_name) (kvs_operator_cluster_down) == 1,
+          "namespace", "$1", "cluster_namespace", "(.+)"),
+          "job", "$1-peers", "cluster_name", "(.+)"),
+          "pod", "$1-0", "cluster_name", "(.+)")
+      )
     for: 5m
     labels: {severity: critical}
     annotations:
       summary: No node of a cluster is serving.
-      description: "{{ $labels.pod }} and all other nodes of {{ $labels.job }} are unreachable for Prometheus, or lack their data."
+      description: "{{ $labels.pod }} and all other nodes of {{ $labels.job }} do not run, are unreachable for Prometheus, or lack their data."
       runbook_url: docs/repair/alerts.md#kvsclusterdown
   - alert: KvsNoFigures
     expr: absent_over_time(kvs_mode[5m])

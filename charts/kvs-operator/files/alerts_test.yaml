@@ -497,11 +497,37 @@ tests:
       exp_labels: {severity: critical, job: crashed, pod: db-0}
       exp_annotations:
         summary: No node of a cluster is serving.
-        description: db-0 and all other nodes of crashed are unreachable for Prometheus, or lack their data.
+        description: db-0 and all other nodes of crashed do not run, are unreachable for Prometheus, or lack their data.
         runbook_url: docs/repair/alerts.md#kvsclusterdown
     - exp_labels: {severity: critical, job: emptied, pod: db-0}
       exp_annotations:
         summary: No node of a cluster is serving.
-        description: db-0 and all other nodes of emptied are unreachable for Prometheus, or lack their data.
+        description: db-0 and all other nodes of emptied do not run, are unreachable for Prometheus, or lack their data.
         runbook_url: docs/repair/alerts.md#kvsclusterdown
   - {eval_time: 25h, alertname: KvsClusterDown, exp_alerts: [*crashed]}
+# The pods of `pending` have no addresses, and so are no targets. Prometheus and the operator both see that `crashed` is down.
+- interval: 1m
+  input_series:
+  - {series: 'kvs_operator_cluster_down{namespace="kvs-system", job="kvs-operator", pod="first", cluster_namespace="shop", cluster_name="pending"}', values: 0x4 1x2 stale}
+  - {series: 'kvs_operator_cluster_down{namespace="kvs-system", job="kvs-operator", pod="second", cluster_namespace="shop", cluster_name="pending"}', values: _x7 1x5 0x5}
+  - {series: 'kvs_operator_cluster_down{namespace="kvs-system", job="kvs-operator", pod="second", cluster_namespace="shop", cluster_name="crashed"}', values: 0x4 1x20}
+  - {series: 'kvs_operator_cluster_down{namespace="kvs-system", job="kvs-operator", pod="second", cluster_namespace="shop", cluster_name="serving"}', values: 0x25}
+  - {series: 'up{namespace="shop", job="crashed-peers", pod="crashed-0"}', values: 1x4 0x20}
+  - {series: 'kvs_mode{namespace="shop", job="crashed-peers", pod="crashed-0", mode="normal"}', values: 1x4 stale}
+  alert_rule_test:
+  - {eval_time: 9m, alertname: KvsClusterDown}
+  - eval_time: 10m
+    alertname: KvsClusterDown
+    exp_alerts:
+    - exp_labels: {severity: critical, namespace: shop, job: pending-peers, pod: pending-0}
+      exp_annotations:
+        summary: No node of a cluster is serving.
+        description: pending-0 and all other nodes of pending-peers do not run, are unreachable for Prometheus, or lack their data.
+        runbook_url: docs/repair/alerts.md#kvsclusterdown
+    - &reported-once
+      exp_labels: {severity: critical, namespace: shop, job: crashed-peers, pod: crashed-0}
+      exp_annotations:
+        summary: No node of a cluster is serving.
+        description: crashed-0 and all other nodes of crashed-peers do not run, are unreachable for Prometheus, or lack their data.
+        runbook_url: docs/repair/alerts.md#kvsclusterdown
+  - {eval_time: 15m, alertname: KvsClusterDown, exp_alerts: [*reported-once]}

@@ -32,7 +32,7 @@ pub use self::backups::{BackupReport, MemberBackups};
 pub use self::conditions::{is_out_of_sync, recorded_store, unobserved, warnings};
 pub use self::links::is_unlinked;
 pub use self::problems::keep_measurements;
-pub use self::summary::{state, with_summary};
+pub use self::summary::{is_down, state, with_summary};
 
 /// Maximum number of planned steps in the status.
 const MAX_PLANNED: usize = 10;
