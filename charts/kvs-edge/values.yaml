@@ -50,8 +50,8 @@ nodeSelector: {}
 # The affinity of the pods. The default excludes Fargate and virtual kubelets, which run no DaemonSets.
 affinity: {}
 
-# The update strategy of the DaemonSet. The default updates two machines at a time, so that one dead machine does not stop
-# the others. Without `hostPath`, each old pod serves until its successor is ready. A value replaces the whole default:
+# The update strategy of the DaemonSet. With `hostPath`, the default updates one machine at a time. Without it, two machines
+# get a new pod at a time, and each old pod serves until its successor is ready. A value replaces the whole default:
 # give `rollingUpdate: {maxUnavailable: 10%}` with `hostPath`, and `rollingUpdate: {maxSurge: 10%, maxUnavailable: 0}` without it.
 updateStrategy: {}
 

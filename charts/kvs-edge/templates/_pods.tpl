@@ -3,14 +3,14 @@ The defaults of these parts are here and not in values.yaml, because `helm upgra
 */}}
 
 {{/*
-The DaemonSet controller counts each machine without a ready pod against the limit, also a dead one. With a limit of 1, or
-a percentage that rounds up to it, one such machine would stop every update. With 2, a bad change stops after two machines.
-Two pods cannot open the same data directory, so with hostPath the old one stops first.
+Two pods cannot open the same data directory, so with hostPath the old one stops first. An update whose pods do not start
+then takes a machine out of service, and must reach only one. Without hostPath, the old pods keep serving, and a second slot
+is harmless. It lets the update pass a dead machine, which the DaemonSet controller counts against the limit.
 */}}
 {{- define "edge.updateStrategy" -}}
 type: RollingUpdate
 {{- if .Values.hostPath }}
-rollingUpdate: { maxSurge: 0, maxUnavailable: 2 }
+rollingUpdate: { maxSurge: 0, maxUnavailable: 1 }
 {{- else }}
 rollingUpdate: { maxSurge: 2, maxUnavailable: 0 }
 {{- end }}

@@ -3,12 +3,6 @@ kind: ServiceAccount
 metadata: {{- include "edge.metadata" . | nindent 2 }}
 automountServiceAccountToken: false
 ---
-apiVersion: v1
-kind: ConfigMap
-metadata: {{- include "edge.metadata" . | nindent 2 }}
-data:
-  config.yaml: | {{- include "edge.config" . | nindent 4 }}
----
 apiVersion: apps/v1
 kind: DaemonSet
 metadata: {{- include "edge.metadata" . | nindent 2 }}
@@ -20,7 +14,8 @@ spec:
     metadata:
       labels: {{- merge (include "edge.selector" . | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
       annotations:
-        kvs.kalzu.dev/config: {{ include "edge.config" . | sha256sum | quote }}
+        # Each pod keeps the settings that it was created with. A changed ConfigMap would reach all machines at once.
+        kvs.kalzu.dev/config: {{ include "edge.config" . | toJson }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -56,10 +51,13 @@ spec:
           value: "true"
         ports:
         - { name: client, containerPort: 8080, protocol: TCP }
+        # A new pod is not ready until it has once been in sync with the hub, so a faulty update stops here. It is never
+        # restarted for that, because it serves its data meanwhile.
         startupProbe:
-          httpGet: { path: /livez, port: client }
-          periodSeconds: 1
-          failureThreshold: 600
+          exec: { command: [kvs, edge, status] }
+          periodSeconds: 2
+          timeoutSeconds: 5
+          failureThreshold: 2147483647
         readinessProbe:
           httpGet: { path: /readyz, port: client }
           periodSeconds: 2
@@ -94,7 +92,9 @@ spec:
         emptyDir: {}
         {{- end }}
       - name: config
-        configMap: { name: {{ include "kvs.name" . | quote }} }
+        downwardAPI:
+          items:
+          - { path: config.yaml, fieldRef: { fieldPath: "metadata.annotations['kvs.kalzu.dev/config']" } }
       - name: hub
         secret:
           secretName: {{ required "set hub.secretName to the Secret with the output of `kvs edge invite --shared`" .Values.hub.secretName | quote }}

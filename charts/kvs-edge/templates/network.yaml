@@ -6,6 +6,8 @@ kind: Service
 metadata: {{- include "edge.metadata" . | nindent 2 }}
 spec:
   internalTrafficPolicy: Local
+  # With hostPath, a machine has one pod, which serves its data even if it is not ready for lack of the hub.
+  publishNotReadyAddresses: {{ not (empty .Values.hostPath) }}
   selector: {{- include "edge.selector" . | nindent 4 }}
   ports:
   - { name: client, port: 8080, targetPort: client }

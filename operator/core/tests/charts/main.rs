@@ -2,6 +2,7 @@
 
 mod alerts;
 mod argocd;
+mod edge;
 mod fields;
 mod kustomize;
 mod manifest;
@@ -37,6 +38,13 @@ fn run(command: &mut Command) -> Result<String, String> {
     let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
     let text = |bytes| String::from_utf8(bytes).unwrap();
     if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
+}
+
+/// The objects of the release `shop`.
+fn render(chart: &Path, values: &str) -> Result<Vec<Value>, String> {
+    let template = ["template", "--kube-version=1.33.0", "-n", "apps", "--set", values, "shop"];
+    let text = run(Command::new("helm").args(template).arg(chart))?;
+    Ok(serde_saphyr::from_multiple(&text).unwrap())
 }
 
 fn is_update() -> bool {

@@ -5,9 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use serde_json::Value;
-
-use super::{path, read, run};
+use super::{path, read, render, run};
 
 const VERSION: &str = "0.3.0+4fda46fd8c4e";
 const SUBCHARTS: [&str; 5] =
@@ -37,13 +35,6 @@ impl Drop for Umbrella {
     fn drop(&mut self) {
         fs::remove_dir_all(&self.0).unwrap();
     }
-}
-
-/// The objects of the release `shop`.
-fn render(chart: &Path, values: &str) -> Result<Vec<Value>, String> {
-    let template = ["template", "--kube-version=1.33.0", "-n", "apps", "--set", values, "shop"];
-    let text = run(Command::new("helm").args(template).arg(chart))?;
-    Ok(serde_saphyr::from_multiple(&text).unwrap())
 }
 
 #[test]
