@@ -18,8 +18,7 @@ use kvs_operator_core::crd::{KvsCluster, KvsUser};
 use kvs_operator_core::ready::ReadyCondition;
 use kvs_operator_core::user::claims::{self, Sites};
 use kvs_operator_core::user::{
-    self, FINALIZER, ISSUED, OWNERSHIP, ObservedUser, Ownership, UserDecision, UserStep,
-    Verification,
+    self, FINALIZER, OWNERSHIP, ObservedUser, Ownership, UserDecision, UserStep, Verification,
 };
 use kvs_types::UnixMillis;
 use serde_json::json;
@@ -230,7 +229,7 @@ impl UserReconciler<'_> {
         match self.execute(&step, snapshot).await {
             Ok(()) => {
                 self.ctx.metrics.count_step("User");
-                if !matches!(step, UserStep::RecordOwnership(_) | UserStep::RecordTokens(_)) {
+                if !matches!(step, UserStep::RecordOwnership(_)) {
                     let note = format!("{}: {step}", user::name(self.user));
                     self.ctx.record_event(self.user, EventType::Normal, "User", note).await;
                 }
@@ -265,12 +264,6 @@ impl UserReconciler<'_> {
                 if let Some(account) = &snapshot.observed.account {
                     records::apply(cluster, &snapshot.node, account, changes).await?;
                 }
-            }
-            UserStep::RecordTokens(issued) => {
-                self.patch(json!({ "annotations": { ISSUED: issued.to_string() } })).await?;
-            }
-            UserStep::RevokeTokens(ids) => {
-                account::revoke_everywhere(cluster, &snapshot.node, ids).await?;
             }
             UserStep::IssueToken => self.issue_token(&name, snapshot).await?,
             UserStep::RemoveFinalizer => {}

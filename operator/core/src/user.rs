@@ -10,7 +10,6 @@
 
 pub mod claims;
 mod deletion;
-mod issued;
 mod metadata;
 mod record;
 #[cfg(test)]
@@ -30,8 +29,7 @@ use crate::crd::{KvsCluster, KvsUser, KvsUserStatus};
 use crate::ready::{ReadyCondition, awaiting_owner};
 use crate::status::time;
 
-pub use self::issued::{ISSUED, IssuedTokens};
-pub use self::record::{Claim, Record, Records};
+pub use self::record::{Claim, IssuedToken, Record, Records};
 
 /// Finalizer that keeps a `KvsUser` until the access that it gave has ended.
 pub const FINALIZER: &str = "kvs.kalzu.dev/user";
@@ -204,7 +202,7 @@ pub fn is_affected_by(user: &KvsUser, cluster: &KvsCluster) -> bool {
         && cluster.status.as_ref().is_none_or(|it| it.operation.is_none() || it.ready_replicas == 0)
 }
 
-/// Decides what to do if there is no such cluster. If it returns with its disks, it finds the claim orphaned.
+/// Decides what to do if there is no such cluster. If it returns with its disks, [`claims::sweep`] ends the access.
 pub fn without_cluster(user: &KvsUser) -> UserDecision {
     if is_deleting(user) && has_finalizer(user) {
         return UserDecision::Run(UserStep::RemoveFinalizer);
@@ -227,9 +225,7 @@ pub fn next(user: &KvsUser, observed: &ObservedUser) -> UserDecision {
             (false, _) => {
                 UserDecision::Report(ReadyCondition::not_ready("Leaving", "it is being deleted"))
             }
-            (true, Some(account)) => {
-                UserDecision::Run(deletion::next(user, observed, account, &claim))
-            }
+            (true, Some(account)) => UserDecision::Run(deletion::next(observed, account, &claim)),
             (true, None) => UserDecision::Run(UserStep::RemoveFinalizer),
         };
     }
@@ -247,7 +243,7 @@ pub fn next(user: &KvsUser, observed: &ObservedUser) -> UserDecision {
             UserDecision::Run(UserStep::CreateUser)
         }
         (Some(account), _, Some(mark)) if has_finalizer(user) && mark == is => {
-            match update_records(user, observed, account, &claim) {
+            match update_records(observed, account, &claim) {
                 Some(step) => UserDecision::Run(step),
                 None => update_account(user, observed, account, scopes),
             }
@@ -276,12 +272,7 @@ fn owner_of(user: &KvsUser, account: &Account, sites: &Sites) -> Option<Ownershi
 }
 
 /// Records what a deletion needs to know, here and at other sites. That comes before all changes, which may keep failing.
-fn update_records(
-    user: &KvsUser,
-    observed: &ObservedUser,
-    account: &Account,
-    claim: &Claim,
-) -> Option<UserStep> {
+fn update_records(observed: &ObservedUser, account: &Account, claim: &Claim) -> Option<UserStep> {
     let mut changes = vec![Change::Record(Record::Claim(claim.clone()))];
     changes.extend(claim.owns.then(|| Change::Record(Record::Owned(claim.name.clone()))));
     let is_shared = account.has_owner() || account.is_vacant(&observed.sites);
@@ -302,9 +293,23 @@ fn update_records(
     if let Some(outdated) = observed.sites.claims(&account.records).find(is_outdated) {
         return Some(UserStep::Change(claims::withdraw(account, &observed.sites, outdated)));
     }
-    let issued = IssuedTokens::of(user);
-    let token = observed.token.filter(|token| !issued.contains(token.id))?;
-    Some(UserStep::RecordTokens(issued.with(token, observed.node_now)))
+    update_token_records(observed, account, claim).map(UserStep::Change)
+}
+
+/// Records the token in the Secret, and meanwhile removes the records of the tokens that have expired.
+fn update_token_records(
+    observed: &ObservedUser,
+    account: &Account,
+    claim: &Claim,
+) -> Option<Vec<Change>> {
+    let own = || observed.sites.tokens(&account.records).filter(|it| it.name == claim.name);
+    let Token { id, expires, .. } = observed
+        .token
+        .filter(|token| token.user == account.id && own().all(|it| it.id != token.id))?;
+    let new = IssuedToken { site: claim.site.clone(), name: claim.name.clone(), id, expires };
+    let expired = own().filter(|it| it.expires <= observed.node_now);
+    let obsolete = expired.map(|it| Change::Unrecord(Record::Token(it.clone())));
+    Some(obsolete.chain([Change::Record(Record::Token(new))]).collect())
 }
 
 /// Brings the account in line with the spec. Permissions are removed before others are added.
@@ -510,9 +515,6 @@ pub enum UserStep {
     /// Gives scopes and groups to a user that has neither. It takes several requests, and if it is interrupted, only the owner
     /// site completes it: to the others, the result looks like permissions that the owner has narrowed.
     RestorePermissions(Vec<String>, Vec<String>),
-    /// Writes the annotation [`ISSUED`].
-    RecordTokens(IssuedTokens),
-    RevokeTokens(BTreeSet<Uuid>),
     RemoveFinalizer,
 }
 
@@ -528,8 +530,6 @@ impl fmt::Display for UserStep {
             Self::JoinGroup(group) => write!(f, "add it to group {group}"),
             Self::Change(changes) => f.write_str(&claims::describe(changes)),
             Self::RestorePermissions(..) => f.write_str("set its scopes and groups"),
-            Self::RecordTokens(_) => f.write_str("record the token"),
-            Self::RevokeTokens(_) => f.write_str("revoke its tokens"),
             Self::RemoveFinalizer => f.write_str("remove the finalizer"),
         }
     }

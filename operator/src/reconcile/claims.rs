@@ -38,7 +38,7 @@ impl Reconciler<'_> {
 
     /// Returns `None` after a change, and if no node serves.
     async fn sweep_once(&self, snapshot: &Snapshot) -> Result<Option<Vec<String>>, UserStepError> {
-        let Some((node, now)) = account::serving(snapshot).next() else { return Ok(None) };
+        let Some((node, _)) = account::serving(snapshot).next() else { return Ok(None) };
         let (sites, names) = (Sites::of(self.cluster, &snapshot.observed), &self.builder.names);
         let mut all = records::by_user(account::groups(&node).await?);
         if !all.values().flatten().any(|(record, _)| sites.is_in_charge(record)) {
@@ -56,11 +56,12 @@ impl Reconciler<'_> {
             if account.records.is_empty() {
                 continue;
             }
-            let (name, changes) = (&account.name, claims::sweep(&account, &sites, &users, now));
+            let (name, changes) = (&account.name, claims::sweep(&account, &sites, &users));
             if changes.is_empty() {
-                left.extend(claims::orphans(&account, &sites));
-            } else if let Err(error) = records::apply(snapshot, &node, &account, &changes).await {
-                left.push(format!("the claims on the user {name} cannot be updated: {error}"));
+                continue;
+            }
+            if let Err(error) = records::apply(snapshot, &node, &account, &changes).await {
+                left.push(format!("the user {name} may have access without a KvsUser, which cannot be ended: {error}"));
             } else {
                 has_changed = true;
                 self.ctx.metrics.count_step("User");

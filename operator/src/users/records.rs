@@ -45,6 +45,9 @@ pub(crate) async fn apply(
                     account::leave(node, &user.name, group).await?;
                 }
             }
+            Change::RevokeToken(id) => {
+                account::revoke_everywhere(snapshot, node, &[*id].into()).await?;
+            }
             Change::RevokeAllTokens => {
                 let tokens = account::all_tokens(node, &user.name).await?;
                 account::revoke_everywhere(snapshot, node, &tokens).await?;

@@ -10,16 +10,11 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use kube_core::ResourceExt as _;
-use kvs_types::UnixMillis;
 use uuid::Uuid;
 
-use super::{Account, Claim, Ownership, Record, Records};
+use super::{Account, Claim, IssuedToken, Ownership, Record, Records};
 use crate::crd::{KvsCluster, KvsUser};
 use crate::observed::ObservedState;
-use crate::status::time;
-
-/// How long a claim outlasts a missing `KvsUser`. After a restore, the `KvsUser`s may be applied later than their cluster.
-pub const GRACE_MILLIS: u64 = 60 * 60 * 1_000;
 
 /// The sites of a store, as one of them knows them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -53,6 +48,14 @@ impl Sites {
             _ => None,
         })
     }
+
+    /// The tokens that this site is in charge of.
+    pub(super) fn tokens<'a>(&self, records: &'a Records) -> impl Iterator<Item = &'a IssuedToken> {
+        records.keys().filter_map(|record| match record {
+            Record::Token(token) if self.is_in_charge(record) => Some(token),
+            _ => None,
+        })
+    }
 }
 
 /// A change of a user or of its records.
@@ -61,6 +64,7 @@ pub enum Change {
     Record(Record),
     Unrecord(Record),
     RemovePermissions,
+    RevokeToken(Uuid),
     /// Tokens without rights are revoked too, because the next `KvsUser` would give them rights again.
     RevokeAllTokens,
 }
@@ -69,8 +73,8 @@ pub enum Change {
 pub fn is_unsettled(id: Uuid, records: &Records, sites: &Sites, users: &[KvsUser]) -> bool {
     let has_user = |user: &&KvsUser| matches!(super::ownership(user), Some(Ownership::User(it) | Ownership::Adopted(it)) if it == id);
     records.keys().filter(|record| sites.is_in_charge(record)).any(|record| match record {
-        Record::Claim(claim) => {
-            !users.iter().filter(has_user).any(|it| it.name_any() == claim.name)
+        Record::Claim(Claim { name, .. }) | Record::Token(IssuedToken { name, .. }) => {
+            !users.iter().filter(has_user).any(|it| it.name_any() == *name)
         }
         Record::ManagedAt(_) => sites.claims(records).next().is_none(),
         _ => true,
@@ -78,39 +82,27 @@ pub fn is_unsettled(id: Uuid, records: &Records, sites: &Sites, users: &[KvsUser
 }
 
 /// The next changes of the regular reconciliation. `users` are all `KvsUser`s of the cluster, read after the records.
-pub fn sweep(account: &Account, sites: &Sites, users: &[KvsUser], now: UnixMillis) -> Vec<Change> {
-    for claim in sites.claims(&account.records) {
-        let exists =
-            users.iter().any(|it| it.name_any() == claim.name && super::name(it) == account.name);
-        let orphaned = Record::Orphaned(claim.clone());
-        match (exists, account.records.get(&orphaned)) {
-            (true, Some(_)) => return vec![Change::Unrecord(orphaned)],
-            (false, None) => return vec![Change::Record(orphaned)],
-            (false, Some(since)) if now.0 >= since.0 + GRACE_MILLIS => {
-                return withdraw(account, sites, claim);
-            }
-            _ => {}
-        }
-    }
-    let is_stale = |record: &&Record| matches!(record, Record::Orphaned(claim) if !account.has(&Record::Claim(claim.clone())));
-    match account.records.keys().filter(is_stale).find(|record| sites.is_in_charge(record)) {
-        Some(stale) => vec![Change::Unrecord(stale.clone())],
+///
+/// A missing `KvsUser` counts as deleted at once. If it was only applied later than its cluster, it takes its user back, and
+/// gets a new token.
+pub fn sweep(account: &Account, sites: &Sites, users: &[KvsUser]) -> Vec<Change> {
+    let is_missing = |name: &str| {
+        !users.iter().any(|it| it.name_any() == name && super::name(it) == account.name)
+    };
+    let mut changes = revoke(sites.tokens(&account.records).filter(|it| is_missing(&it.name)));
+    changes.extend(match sites.claims(&account.records).find(|it| is_missing(&it.name)) {
+        Some(claim) => withdraw(account, sites, claim),
         None if users.iter().any(|user| asks_for(user, &account.name)) => Vec::new(),
         None => end_access(account, sites),
-    }
+    });
+    changes
 }
 
-/// A sentence for each claim whose `KvsUser` is missing.
-pub fn orphans(account: &Account, sites: &Sites) -> Vec<String> {
-    let describe = |claim: &Claim| {
-        let since = account.records.get(&Record::Orphaned(claim.clone()))?;
-        let (name, user, end) =
-            (&claim.name, &account.name, time(UnixMillis(since.0 + GRACE_MILLIS)).0);
-        Some(format!(
-            "the KvsUser {name} is missing, and its claim on the user {user} ends at {end} unless it is applied again"
-        ))
+pub(super) fn revoke<'a>(tokens: impl Iterator<Item = &'a IssuedToken>) -> Vec<Change> {
+    let changes = |it: &IssuedToken| {
+        [Change::RevokeToken(it.id), Change::Unrecord(Record::Token(it.clone()))]
     };
-    sites.claims(&account.records).filter_map(describe).collect()
+    tokens.flat_map(changes).collect()
 }
 
 /// Whether a `KvsUser` has or awaits the user of this name. Its clients keep their access even before it has a claim.
@@ -131,9 +123,7 @@ pub(super) fn withdraw(account: &Account, sites: &Sites, claim: &Claim) -> Vec<C
     } else if account.is_vacant(sites) {
         changes.push(Change::Record(Record::Released));
     }
-    changes.extend(
-        [Record::Claim(claim.clone()), Record::Orphaned(claim.clone())].map(Change::Unrecord),
-    );
+    changes.push(Change::Unrecord(Record::Claim(claim.clone())));
     effective(account, changes)
 }
 
@@ -153,7 +143,7 @@ pub(super) fn end_access(account: &Account, sites: &Sites) -> Vec<Change> {
     let is_claimed = records().any(|record| match record {
         Record::Claim(_) | Record::UsedAt(_) => true,
         Record::Owned(_) => !sites.others.is_empty(),
-        Record::Orphaned(_) | Record::ManagedAt(_) | Record::Released => false,
+        Record::Token(_) | Record::ManagedAt(_) | Record::Released => false,
     });
     let managed =
         || records().filter(|it| matches!(it, Record::ManagedAt(_)) && sites.is_in_charge(it));
@@ -175,7 +165,7 @@ pub(super) fn effective(
         Change::Record(record) => !account.has(record),
         Change::Unrecord(record) => account.has(record),
         Change::RemovePermissions => account.has_permissions(),
-        Change::RevokeAllTokens => true,
+        Change::RevokeToken(_) | Change::RevokeAllTokens => true,
     };
     changes.into_iter().filter(has_effect).collect()
 }
@@ -190,6 +180,7 @@ impl fmt::Display for Change {
             Self::Record(record) => write!(f, "record that {record}"),
             Self::Unrecord(record) => write!(f, "remove the record that {record}"),
             Self::RemovePermissions => f.write_str("remove its scopes and groups"),
+            Self::RevokeToken(id) => write!(f, "revoke the token {id}"),
             Self::RevokeAllTokens => f.write_str("revoke all its tokens"),
         }
     }

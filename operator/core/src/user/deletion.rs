@@ -1,24 +1,20 @@
 //! The steps of a `KvsUser` that is being deleted: it revokes its own tokens, and withdraws its claim.
 
-use std::collections::BTreeSet;
-
-use uuid::Uuid;
-
-use super::{Account, Claim, IssuedTokens, ObservedUser, Record, UserStep, claims};
-use crate::crd::KvsUser;
+use super::claims::Change;
+use super::{Account, Claim, ObservedUser, Record, UserStep, claims};
 
 /// `claim` is the one that the `KvsUser` should have.
-pub(super) fn next(
-    user: &KvsUser,
-    observed: &ObservedUser,
-    account: &Account,
-    claim: &Claim,
-) -> UserStep {
-    let (issued, sites) = (IssuedTokens::of(user), &observed.sites);
-    let is_own = |id: &Uuid| issued.contains(*id) || observed.token.is_some_and(|it| it.id == *id);
-    let own: BTreeSet<Uuid> = observed.all_tokens.iter().copied().filter(is_own).collect();
-    if !own.is_empty() {
-        return UserStep::RevokeTokens(own);
+pub(super) fn next(observed: &ObservedUser, account: &Account, claim: &Claim) -> UserStep {
+    let sites = &observed.sites;
+    let mut revocations =
+        claims::revoke(sites.tokens(&account.records).filter(|it| it.name == claim.name));
+    if revocations.is_empty() {
+        // The token in the Secret may have no record yet.
+        let valid = observed.token.filter(|it| observed.all_tokens.contains(&it.id));
+        revocations.extend(valid.map(|it| Change::RevokeToken(it.id)));
+    }
+    if !revocations.is_empty() {
+        return UserStep::Change(revocations);
     }
     // The claims of removed sites must not prolong the access.
     let recorded =

@@ -21,12 +21,23 @@ pub struct Claim {
     pub owns: bool,
 }
 
+/// A token that a `KvsUser` has had in its Secret. A replaced one stays valid, since pods may still have it. The record lets
+/// the token end with its `KvsUser`, even if the user keeps its access, and the cluster was away during the deletion.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct IssuedToken {
+    /// Empty for a cluster without `spec.site`.
+    pub site: String,
+    /// The name of the `KvsUser`.
+    pub name: String,
+    pub id: Uuid,
+    pub expires: UnixMillis,
+}
+
 /// A store from before 0.4 has only the last three. They accompany the claims, and the operator of 0.5 expects them.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Record {
     Claim(Claim),
-    /// The `KvsUser` of this claim is missing.
-    Orphaned(Claim),
+    Token(IssuedToken),
     /// This site ends the user's access once no claim remains. Each site has its own record,
     /// because another one may end the access without having seen all that this site gave.
     ManagedAt(String),
@@ -41,12 +52,14 @@ pub enum Record {
 impl Record {
     /// The name of its group, for the user with this id.
     pub fn group(&self, id: Uuid) -> String {
-        let text = |Claim { site, name, owns }: &Claim| {
-            format!("{site}:{name}:{}", if *owns { "owns" } else { "uses" })
-        };
         match self {
-            Self::Claim(claim) => format!("kvs-operator:claim:{}:{id}", text(claim)),
-            Self::Orphaned(claim) => format!("kvs-operator:orphaned:{}:{id}", text(claim)),
+            Self::Claim(Claim { site, name, owns }) => {
+                let role = if *owns { "owns" } else { "uses" };
+                format!("kvs-operator:claim:{site}:{name}:{role}:{id}")
+            }
+            Self::Token(IssuedToken { site, name, id: token, expires }) => {
+                format!("kvs-operator:token:{site}:{name}:{token}:{}:{id}", expires.0)
+            }
             Self::ManagedAt(site) => format!("kvs-operator:managed:{site}:{id}"),
             Self::Owned(name) => format!("kvs-operator:user:{name}:{id}"),
             Self::Released => format!("kvs-operator:released:{id}"),
@@ -63,14 +76,16 @@ impl Record {
     /// The record that a group stands for, with the id of its user.
     pub fn of_group(name: &str, scopes: &[String]) -> Option<(Uuid, Self)> {
         let (text, id) = name.strip_prefix("kvs-operator:")?.rsplit_once(':')?;
-        let claim = |site: &str, name: &str, role| Claim {
-            site: site.into(),
-            name: name.into(),
-            owns: role == "owns",
-        };
         let record = match text.split(':').collect::<Vec<_>>()[..] {
-            ["claim", site, name, role] => Self::Claim(claim(site, name, role)),
-            ["orphaned", site, name, role] => Self::Orphaned(claim(site, name, role)),
+            ["claim", site, name, role] => {
+                Self::Claim(Claim { site: site.into(), name: name.into(), owns: role == "owns" })
+            }
+            ["token", site, name, token, expires] => Self::Token(IssuedToken {
+                site: site.into(),
+                name: name.into(),
+                id: token.parse().ok()?,
+                expires: UnixMillis(expires.parse().ok()?),
+            }),
             ["managed", site] => Self::ManagedAt(site.into()),
             ["user", name] => Self::Owned(name.into()),
             ["released"] => Self::Released,
@@ -86,8 +101,9 @@ impl Record {
     /// The site whose operator acts on this record even without a `KvsUser`.
     pub(super) fn site_in_charge(&self) -> Option<&str> {
         match self {
-            Self::Claim(claim) | Self::Orphaned(claim) => Some(&claim.site),
-            Self::ManagedAt(site) => Some(site),
+            Self::Claim(Claim { site, .. })
+            | Self::Token(IssuedToken { site, .. })
+            | Self::ManagedAt(site) => Some(site),
             Self::Owned(_) | Self::Released | Self::UsedAt(_) => None,
         }
     }
@@ -101,7 +117,7 @@ impl fmt::Display for Record {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Claim(claim) => write!(f, "KvsUser {} claims it", claim.name),
-            Self::Orphaned(claim) => write!(f, "KvsUser {} is missing", claim.name),
+            Self::Token(token) => write!(f, "KvsUser {} has the token {}", token.name, token.id),
             Self::ManagedAt(_) => f.write_str("its access ends with its last claim"),
             Self::Owned(name) => write!(f, "KvsUser {name} owns it"),
             Self::Released => f.write_str("its KvsUser was deleted"),

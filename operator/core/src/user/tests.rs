@@ -7,7 +7,7 @@ const ID: Uuid = Uuid::from_u128(7);
 const OTHER: Uuid = Uuid::from_u128(8);
 const TOKEN: Uuid = Uuid::from_u128(9);
 
-/// A `KvsUser` with this ownership and, if it is set, the finalizer. It has recorded [`TOKEN`].
+/// A `KvsUser` with this ownership and, if it is set, the finalizer.
 fn user(mark: Option<Ownership>, spec: Value) -> KvsUser {
     let mut object = json!({
         "apiVersion": "kvs.kalzu.dev/v1alpha1", "kind": "KvsUser",
@@ -19,8 +19,7 @@ fn user(mark: Option<Ownership>, spec: Value) -> KvsUser {
         object["spec"][name] = value;
     }
     if let Some(mark) = mark {
-        object["metadata"]["annotations"] =
-            json!({ OWNERSHIP: mark.to_string(), ISSUED: format!("{TOKEN}:0") });
+        object["metadata"]["annotations"] = json!({ OWNERSHIP: mark.to_string() });
         object["metadata"]["finalizers"] = json!([FINALIZER]);
     }
     serde_json::from_value(object).unwrap()
@@ -56,6 +55,16 @@ fn claimed(account: Account, name: &str, owns: bool, more: &[Record]) -> Account
 
 fn marked(id: Uuid, created: u64) -> Account {
     claimed(account(id, created), "cart", true, &[Record::Owned("cart".into())])
+}
+
+fn token_record() -> Record {
+    Record::Token(IssuedToken { site: String::new(), name: "cart".into(), id: TOKEN, expires: NOW })
+}
+
+/// With the record of [`TOKEN`].
+fn with_token(mut account: Account) -> Account {
+    account.records.insert(token_record(), NOW);
+    account
 }
 
 fn observed(account: Option<Account>) -> ObservedUser {
@@ -169,15 +178,10 @@ fn ownership_round_trips() {
 }
 
 #[test]
-fn the_list_of_issued_tokens_is_bounded_and_ignores_what_is_malformed() {
-    let mut of = user(IS, json!({}));
-    let text = format!("x {OTHER}: {ID}:{} {TOKEN}:{}", NOW.0, NOW.0 + 1);
-    of.metadata.annotations = Some([(ISSUED.to_owned(), text)].into());
-    let token = |id| Token { id, user: ID, issued: NOW, expires: UnixMillis(NOW.0 + 2) };
-    let issued = IssuedTokens::of(&of).with(token(OTHER), NOW);
-    assert_eq!(issued.to_string(), format!("{TOKEN}:1000001 {OTHER}:1000002"));
-    let many = (100..1_000).fold(issued, |all, id| all.with(token(Uuid::from_u128(id)), NOW));
-    assert!(many.contains(Uuid::from_u128(999)) && many.to_string().len() < 5_000);
+fn the_record_of_a_token_reads_back_and_cannot_be_forged_without_its_scope() {
+    let (group, scopes) = (token_record().group(ID), token_record().scopes());
+    assert_eq!(Record::of_group(&group, &scopes), Some((ID, token_record())));
+    assert_eq!(Record::of_group(&group, &[]), None);
 }
 
 #[test]
@@ -232,7 +236,7 @@ fn adopted_user_is_kept_without_its_token() {
         assert_eq!(next(&of, &is), UserDecision::Run(UserStep::RemoveFinalizer));
         is.all_tokens.insert(TOKEN);
         is.token = Some(Token { id: TOKEN, user: ID, issued: NOW, expires: NOW });
-        assert_eq!(next(&of, &is), UserDecision::Run(UserStep::RevokeTokens([TOKEN].into())));
+        assert_eq!(step(&of, &is), format!("revoke the token {TOKEN}"));
     }
     let created = observed(Some(account(ID, 5_000)));
     assert_eq!(step(&earlier, &created), WITHDRAW);
@@ -254,7 +258,7 @@ fn permissions_are_removed_before_others_are_added() {
         json!({ "scopes": ["write:shop", "read"], "groups": ["staff"],
                 "token": { "secretName": "s", "ttl": "24h" } }),
     );
-    let mut account = marked(ID, 1);
+    let mut account = with_token(marked(ID, 1));
     account.scopes = vec!["*".into()];
     account.groups = vec!["admin".into()];
     let mut is = observed(Some(account));
@@ -319,7 +323,7 @@ fn token_is_renewed_when_a_third_of_its_ttl_is_left() {
         (SecretState::Absent, token(left(90_000)), issue),
         (SecretState::Foreign, None, "SecretTaken"),
     ] {
-        let is = ObservedUser { secret, token, ..observed(Some(marked(ID, 1))) };
+        let is = ObservedUser { secret, token, ..observed(Some(with_token(marked(ID, 1)))) };
         assert_eq!(step(&of, &is), does, "{is:?}");
     }
 }
@@ -402,14 +406,15 @@ fn another_site_than_the_owner_only_manages_its_own_token() {
         assert_eq!(step(&user(mark, spec.clone()), &elsewhere(account)), does, "{mark:?} {spec}");
     }
     let token = Some(Token { id: TOKEN, user: ID, issued: UnixMillis(0), expires: NOW });
-    let expiring =
-        ObservedUser { secret: SecretState::Intact, token, ..elsewhere(Some(marked(ID, 1))) };
+    let expiring = ObservedUser {
+        secret: SecretState::Intact,
+        token,
+        ..elsewhere(Some(with_token(marked(ID, 1))))
+    };
     assert_eq!(step(&user(ADOPTED, wider), &expiring), ISSUE);
     let expiring = ObservedUser { all_tokens: [TOKEN, OTHER].into(), ..expiring };
-    assert_eq!(
-        next(&leaving(IS), &expiring),
-        UserDecision::Run(UserStep::RevokeTokens([TOKEN].into()))
-    );
+    let revocation = vec![Change::RevokeToken(TOKEN), Change::Unrecord(token_record())];
+    assert_eq!(next(&leaving(IS), &expiring), UserDecision::Run(UserStep::Change(revocation)));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 mod world;
 
-use kvs_operator_core::user::claims::{self, Change, GRACE_MILLIS};
+use kvs_operator_core::user::claims::Change;
 use kvs_operator_core::user::{Record, UserDecision, UserStep};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
@@ -62,7 +62,7 @@ fn access_follows_the_manifests() {
                     world.settle();
                 }
                 world.cut_off.clear();
-                pass(&mut world, if has_faults { GRACE_MILLIS } else { 0 });
+                world.settle();
                 check(&world, has_faults).map_err(|law| {
                     format!("{law}: {:?}, {:?}", world.account(OWNER), world.manifests.keys())
                 })?;
@@ -131,19 +131,37 @@ fn an_old_manifest_at_another_site_does_not_widen_the_permissions() {
 }
 
 #[test]
-fn a_missing_kvs_user_is_reported_and_has_an_hour_to_return_each_time() {
-    let orphans =
-        |world: &World| claims::orphans(&world.account(OWNER).unwrap(), &world.sites(OWNER)).len();
+fn the_access_of_a_missing_kvs_user_ends_at_once_and_returns_with_a_new_token() {
     let mut world = World::default();
     for _ in 0..2 {
         install(&mut world, FRA);
-        assert_eq!(orphans(&world), 0);
+        assert!(world.serves(FRA) && world.tokens(OWNER).len() == 1);
         world.manifests.clear();
-        pass(&mut world, GRACE_MILLIS - 1);
-        assert!(world.has_permissions("read") && orphans(&world) == 1);
+        world.settle();
+        assert!(world.has_no_access());
     }
-    pass(&mut world, 1);
-    assert!(world.has_no_access() && orphans(&world) == 0);
+}
+
+#[test]
+fn the_tokens_of_a_missing_kvs_user_end_although_its_user_keeps_its_access() {
+    for (missing, other) in [(FRA, IAD), (IAD, FRA), (FRA, ADOPTER), (ADOPTER, FRA)] {
+        let mut world = with(&[FRA, missing, other]);
+        pass(&mut world, TTL * 3 / 4);
+        world.manifests.remove(&missing);
+        world.settle();
+        assert!(world.serves(other));
+        assert!(world.tokens(OWNER).values().map(|(_, at)| *at).eq([other; 2]));
+    }
+}
+
+#[test]
+fn the_records_of_expired_tokens_are_removed() {
+    let mut world = with(&[FRA]);
+    for _ in 0..5 {
+        pass(&mut world, TTL * 3 / 4);
+    }
+    let records = world.account(OWNER).unwrap().records.into_keys();
+    assert_eq!(records.filter(|it| matches!(it, Record::Token(_))).count(), 2);
 }
 
 #[test]
@@ -214,7 +232,7 @@ fn a_removed_site_does_not_keep_the_access_open() {
         let mut world = with(&[FRA, IAD]);
         world.removed.insert(removed.0);
         world.manifests.remove(&removed);
-        pass(&mut world, GRACE_MILLIS);
+        world.settle();
         assert!(world.serves(last));
         uninstall(&mut world, last);
         assert!(world.has_no_access());
@@ -227,11 +245,13 @@ fn the_records_of_earlier_operators_are_written_and_count_as_claims() {
         let mut world = with(&[FRA, IAD]);
         world.manifests.remove(&earlier);
         let records = world.account(OWNER).unwrap().records.into_keys();
-        let claims: Vec<_> =
-            records.filter(|it| matches!(it, Record::Claim(_))).map(Change::Unrecord).collect();
+        let claims: Vec<_> = records
+            .filter(|it| matches!(it, Record::Claim(_) | Record::Token(_)))
+            .map(Change::Unrecord)
+            .collect();
         world.change(OWNER, &claims);
         uninstall(&mut world, current);
-        pass(&mut world, GRACE_MILLIS);
+        world.settle();
         assert!(world.has_permissions("read"));
         world.write(earlier.0, Row::Group(format!("kvs-operator:{record}:{ID}")), None);
         world.settle();

@@ -6,8 +6,8 @@ use kvs_operator_core::crd::KvsUser;
 use kvs_operator_core::status::time;
 use kvs_operator_core::user::claims::{self, Change, Sites};
 use kvs_operator_core::user::{
-    self, Account, FINALIZER, ISSUED, OWNERSHIP, ObservedUser, Record, SecretState, Token,
-    UserDecision, UserStep,
+    self, Account, FINALIZER, OWNERSHIP, ObservedUser, Record, SecretState, Token, UserDecision,
+    UserStep,
 };
 use kvs_types::UnixMillis;
 use serde_json::json;
@@ -15,7 +15,7 @@ use uuid::Uuid;
 
 pub(super) const OWNER: &str = "fra";
 pub(super) const SITES: [&str; 3] = [OWNER, "iad", "sin"];
-pub(super) const TTL: u64 = 24 * claims::GRACE_MILLIS;
+pub(super) const TTL: u64 = 24 * 60 * 60 * 1_000;
 pub(super) const ID: Uuid = Uuid::max();
 
 pub(super) type Site = &'static str;
@@ -177,11 +177,7 @@ impl World {
                 annotations.insert(OWNERSHIP.into(), mark.to_string());
                 user.metadata.finalizers = Some(vec![FINALIZER.into()]);
             }
-            UserStep::RecordTokens(issued) => {
-                annotations.insert(ISSUED.into(), issued.to_string());
-            }
             UserStep::RemoveFinalizer => drop(self.manifests.remove(&at)),
-            UserStep::RevokeTokens(ids) => self.revoke(site, |id| ids.contains(id)),
             UserStep::CreateUser => {
                 assert_eq!(self.created.replace(self.now), None, "the user is created again");
                 self.write(site, Row::Scopes, Some(Vec::new()));
@@ -212,7 +208,7 @@ impl World {
         let account =
             self.account(site).filter(|it| claims::is_unsettled(ID, &it.records, &sites, &users));
         let Some(account) = account.filter(|_| !self.removed.contains(site)) else { return false };
-        let changes = claims::sweep(&account, &sites, &users, UnixMillis(self.now));
+        let changes = claims::sweep(&account, &sites, &users);
         self.change(site, &changes);
         !changes.is_empty()
     }
@@ -222,6 +218,7 @@ impl World {
             match change {
                 Change::Record(it) => self.write(site, Row::Group(it.group(ID)), Some(it.scopes())),
                 Change::Unrecord(it) => self.write(site, Row::Group(it.group(ID)), None),
+                Change::RevokeToken(id) => self.revoke(site, |it| it == id),
                 Change::RevokeAllTokens => self.revoke(site, |_| true),
                 Change::RemovePermissions => {
                     self.write(site, Row::Scopes, Some(Vec::new()));
