@@ -195,20 +195,17 @@ impl ConfigMapReconciler<'_> {
             keys.add_awaited(&source.client(), self.map, live).await?;
             deleted = keys.remove_deleted(&source.client(), self.map, live).await?;
         }
+        let hidden = source.hidden(self.map, &keys).await?;
+        config_map::check_exposure(self.map, &keys.values, &hidden, live.as_ref())?;
         // The object keeps its cursor as long as only that knows of a delete.
         let cursor = current.cursor.clone().filter(|_| deleted.is_none());
         let store = Store { timestamps: keys.timestamps, cursor, ..source.store };
         let copied = self.update_object(&keys.values, &store, live).await?;
         let mut ready = copied.ready(self.map);
-        let exposure = config_map::exposure(self.map, &keys.values);
-        if let Some(warning) = exposure.clone().filter(|_| copied.changed) {
-            self.ctx.record_event(self.map, EventType::Warning, "SecretInConfigMap", warning).await;
-        }
         // An edge is made to work offline, so this is no reason to be unready.
-        let stale =
-            current.is_stale.then_some("the cluster is an edge that is not in sync with its hub");
-        for note in exposure.as_deref().into_iter().chain(stale) {
+        if current.is_stale {
             let separator = if ready.message.is_empty() { "" } else { "; " };
+            let note = "the cluster is an edge that is not in sync with its hub";
             ready.message.extend([separator, note]);
         }
         match current.newer_than_node.as_ref().or(deleted.as_ref()) {

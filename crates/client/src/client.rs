@@ -202,6 +202,15 @@ impl Client {
         Self { address: Some(address.into()), ..self }
     }
 
+    /// A client with the same connections and session, and another token. Of several servers, it uses only the first.
+    ///
+    /// # Errors
+    /// [`ClientError::Token`].
+    #[doc(hidden)]
+    pub fn with_token(&self, token: &str) -> Result<Self, ClientError> {
+        Ok(Self { authorization: Some(bearer(token)?), servers: None, ..self.clone() })
+    }
+
     /// Where requests go, for people.
     #[doc(hidden)]
     pub fn address(&self) -> &str {

@@ -4,6 +4,7 @@
 //! that keeps the previous one. And an object loses a value only if its key was deleted: after the loss of a store,
 //! the object may be the last copy.
 
+mod exposure;
 mod object;
 mod status;
 mod timestamps;
@@ -23,6 +24,7 @@ use crate::observed::ObservedState;
 use crate::plan::too_old;
 use crate::ready::ReadyCondition;
 
+pub use self::exposure::{EXPOSED, Hidden, check_exposure};
 pub use self::object::{HASH, ObjectStep, Store, check_type, data_of, next, release};
 pub use self::status::{Deployed, is_new_refusal, is_unready, next_check, status};
 pub use self::timestamps::{Position, Timestamps};
@@ -30,6 +32,9 @@ pub use self::writers::{SiteDeployment, other_owner, other_writer};
 
 /// User of a cluster that can access the prefixes of its `KvsConfigMap`s and nothing else. Each site has its own.
 pub const USER: &str = "kvs-operator:config-maps";
+/// User with only the scope `read` for those prefixes. It owns no key and is in no group, so a key that it cannot read is
+/// private, whether by a mode or as a copy from another store.
+pub const OTHERS: &str = "kvs-operator:others";
 /// Kubernetes' limit for all values of an object together, in bytes.
 pub const MAX_SIZE: usize = 1 << 20;
 /// The longest name of a value in an object.
@@ -87,6 +92,11 @@ pub fn scopes<'a>(maps: impl IntoIterator<Item = &'a KvsConfigMap>) -> Vec<Strin
     // A user can have a limited number of scopes.
     let set = ScopeSet::parse(&all).or_else(|_too_many| ScopeSet::parse(&wide));
     set.map_or_default(Vec::<String>::from)
+}
+
+/// The scopes of [`OTHERS`], from those of [`USER`].
+pub fn scopes_of_others(scopes: &[String]) -> Vec<String> {
+    scopes.iter().filter(|scope| scope.starts_with("read")).cloned().collect()
 }
 
 /// Interval for reading an object that the operator cannot watch: it has no right to watch Secrets, and only
@@ -316,19 +326,6 @@ impl Copied {
     pub fn ready(self, map: &KvsConfigMap) -> ReadyCondition {
         if self.keys == 0 { no_keys(map) } else { ReadyCondition::ready("InSync") }
     }
-}
-
-/// A warning if secrets are copied into a `ConfigMap`, which many more users may read than a Secret.
-pub fn exposure(map: &KvsConfigMap, values: &Values) -> Option<String> {
-    let mut keys =
-        values.keys().map(|key| format!("{}/{key}", map.spec.prefix.trim_end_matches('/')));
-    let key = keys
-        .find(|key| kvs_types::secret::is_marked(key))
-        .filter(|_| map.spec.kind == ObjectKind::ConfigMap)?;
-    Some(format!(
-        "the ConfigMap {} has the secret {key}; use a KvsConfigMap with `kind: Secret` for it",
-        object_name(map)
-    ))
 }
 
 fn no_keys(map: &KvsConfigMap) -> ReadyCondition {

@@ -11,8 +11,8 @@ use kube::runtime::reflector::{ObjectRef, Store};
 use kvs_client::{
     Acceptance, Client, ClientError, Follow, FollowEvent, Instance, Subscriber, SubscriberEvent,
 };
-use kvs_operator_core::config_map::{self, Timestamps, USER};
-use kvs_operator_core::crd::{ConfigSource, KvsConfigMap, Site};
+use kvs_operator_core::config_map::{self, Hidden, OTHERS, Timestamps, USER};
+use kvs_operator_core::crd::{ConfigSource, KvsConfigMap, ObjectKind, Site};
 use kvs_operator_core::ready::ReadyCondition;
 use tokio::sync::Mutex as AsyncMutex;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
@@ -87,6 +87,8 @@ pub(super) struct Source {
     /// It has the rights that all of them need, and is replaced when the stream leaves a node that is cut off.
     client: watch::Receiver<Client>,
     pub(super) token: Option<String>,
+    /// That of the user [`OTHERS`]. There is none without authentication, and no key is private then.
+    other_token: Option<String>,
     pub(super) store: config_map::Store,
     pub(super) site: Option<Site>,
     pub(super) copies: Arc<Copies>,
@@ -98,6 +100,21 @@ pub(super) struct Source {
 impl Source {
     pub(super) fn client(&self) -> Client {
         self.client.borrow().clone()
+    }
+
+    /// The keys that must not get into a `ConfigMap` for their modes. A Secret may have all.
+    pub(super) async fn hidden(
+        &self,
+        map: &KvsConfigMap,
+        keys: &Keys,
+    ) -> Result<Hidden, SyncError> {
+        match &self.other_token {
+            Some(token) if map.spec.kind == ObjectKind::ConfigMap => {
+                let client = self.client().with_session_wait(SESSION_WAIT).with_optional_session();
+                Box::pin(keys.hidden(&client, token, map)).await
+            }
+            _ => Ok(Hidden::default()),
+        }
     }
 
     /// The values of a `KvsConfigMap` whose source is the cluster.
@@ -218,12 +235,16 @@ impl Connections {
         let ClusterName { namespace, name } = cluster;
         let found = pods::cluster(ctx, namespace, name).await?;
         let node = pods::best_node(&found)?;
-        let (user, site) = (found.names.at_site(USER), found.cluster.spec.site.clone());
-        let token = authenticate(&node, &user, &scopes).await.map_err(|error| {
+        let site = found.cluster.spec.site.clone();
+        let refused = |error: ApiError| {
             let is_refused = error.problem().is_some_and(|problem| problem.status < 500);
             let reason = if is_refused { "Refused" } else { "ClusterUnreachable" };
             ReadyCondition::not_ready(reason, format!("{name}: {error}"))
-        })?;
+        };
+        let (user, others) = (found.names.at_site(USER), found.names.at_site(OTHERS));
+        let token = authenticate(&node, &user, &scopes).await.map_err(refused)?;
+        let other_scopes = config_map::scopes_of_others(&scopes);
+        let other_token = authenticate(&node, &others, &other_scopes).await.map_err(refused)?;
         let (namespace, issuer) = (namespace.clone(), node.id());
         let pods = Pods {
             ctx: ctx.clone(),
@@ -255,7 +276,16 @@ impl Connections {
         let mut tasks = JoinSet::new();
         tasks.spawn(follower.run(follow));
         Ok(Connection {
-            source: Source { client, token, store, site, copies, recent_node: Arc::default(), end },
+            source: Source {
+                client,
+                token,
+                other_token,
+                store,
+                site,
+                copies,
+                recent_node: Arc::default(),
+                end,
+            },
             scopes,
             _tasks: tasks,
         })
@@ -292,7 +322,7 @@ fn store(cluster: &ClusterHandle, node: Uuid) -> config_map::Store {
     config_map::Store { node, members, timestamps: Timestamps::new(), cursor: None }
 }
 
-/// Gives the operator's user these scopes and no others, and returns a token for it. There is no token if
+/// Gives a user of the operator these scopes and no others, and returns a token for it. There is no token if
 /// authentication is disabled.
 async fn authenticate(
     node: &NodeApi<'_>,
@@ -501,6 +531,7 @@ pub(super) mod tests {
         let source = Source {
             client: watch::channel(client).1,
             token: None,
+            other_token: None,
             store: config_map::Store {
                 node: Uuid::nil(),
                 members: [].into(),

@@ -2,6 +2,7 @@
 
 use kube::ResourceExt as _;
 use kvs_client::{Acceptance, Instance, RefusalReason};
+use kvs_operator_core::config_map::EXPOSED;
 use kvs_operator_core::crd::{ConfigSource, KvsConfigMap};
 use kvs_types::UnixMillis;
 
@@ -16,7 +17,9 @@ pub(super) fn acceptance(failure: Option<&SyncError>) -> Acceptance {
         None => return Acceptance::Accepted,
         Some(SyncError::NotReady(ready)) => match ready.reason {
             "InvalidName" | "KeyMissing" | "NamesCollide" | TOO_LARGE => RefusalReason::Invalid,
-            "ObjectTaken" | "TypeMismatch" | "StoreReplaced" | "Refused" => RefusalReason::Target,
+            "ObjectTaken" | "TypeMismatch" | "StoreReplaced" | "Refused" | EXPOSED => {
+                RefusalReason::Target
+            }
             _ => return Acceptance::Pending,
         },
         Some(SyncError::Kubernetes(error)) if is_too_large(error) => RefusalReason::Invalid,
@@ -74,6 +77,7 @@ mod tests {
         for (failure, expected) in [
             (not_ready("KeyMissing"), refused(RefusalReason::Invalid)),
             (not_ready("ObjectTaken"), refused(RefusalReason::Target)),
+            (not_ready(EXPOSED), refused(RefusalReason::Target)),
             (not_ready("BatchUnproven"), Acceptance::Pending),
             (api(422), refused(RefusalReason::Target)),
             (api(409), Acceptance::Pending),

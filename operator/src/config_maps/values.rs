@@ -7,7 +7,7 @@ use kvs_client::{
     ChangeOp, ChangesQuery, Client, ClientError, PageOptions, Selection, Stored, TreeItem,
     TreeOptions, Value,
 };
-use kvs_operator_core::config_map::{self, Position, Timestamps, Values, check_size};
+use kvs_operator_core::config_map::{self, Hidden, Position, Timestamps, Values, check_size};
 use kvs_operator_core::crd::{ConfigSource, KvsConfigMap};
 use kvs_operator_core::ready::ReadyCondition;
 
@@ -104,6 +104,25 @@ impl Keys {
         self.timestamps.retain(|name, _| !deleted.contains(&key(name)));
         Ok(deleted.pop_first())
     }
+
+    /// Finds the keys that a node does not show to the user with `other_token`.
+    pub(super) async fn hidden(
+        &self,
+        client: &Client,
+        other_token: &str,
+        map: &KvsConfigMap,
+    ) -> Result<Hidden, SyncError> {
+        let key = |name: &str| format!("{}/{name}", map.spec.prefix);
+        let open = read(&client.with_token(other_token)?, map).await?;
+        let names: Vec<String> =
+            self.values.keys().filter(|name| !open.contains_key(&key(name))).cloned().collect();
+        if names.is_empty() {
+            return Ok(Hidden::default());
+        }
+        let all = read(client, map).await?;
+        let (private, absent) = names.into_iter().partition(|name| all.contains_key(&key(name)));
+        Ok(Hidden { private, absent })
+    }
 }
 
 /// All keys below the prefix. Of a cluster as the source, only those of `spec.items`, if it has some.
@@ -168,7 +187,7 @@ pub(super) fn value(content: Vec<u8>) -> Result<Value, ClientError> {
 mod tests {
     use serde_json::json;
     use uuid::Uuid;
-    use wiremock::matchers::{path, query_param};
+    use wiremock::matchers::{header, path, query_param};
     use wiremock::{Mock, MockServer, ResponseTemplate};
 
     use super::*;
@@ -230,6 +249,29 @@ mod tests {
             assert_eq!(deleted.as_deref(), behind.then_some("shop/deleted"));
             assert!(keys.values.keys().eq(left), "{behind}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_key_is_private_if_the_node_has_it_and_hides_it_from_others() {
+        let spec = serde_json::from_value(json!({ "cluster": "db", "prefix": "shop" })).unwrap();
+        let (map, node) = (KvsConfigMap::new("web", spec), MockServer::start().await);
+        let item = |key| json!({ "key": key, "uuid": Uuid::nil(), "timestamp": 1, "data": 1 });
+        for (token, items) in [
+            ("Bearer others", vec![item("shop/open")]),
+            ("Bearer own", vec![item("shop/open"), item("shop/private")]),
+        ] {
+            let page =
+                ResponseTemplate::new(200).set_body_json(json!({ "items": items, "total": 0 }));
+            Mock::given(header("authorization", token)).respond_with(page).mount(&node).await;
+        }
+        let values = ["deleted", "open", "private"].map(|key| (key.to_owned(), Vec::new()));
+        let keys = Keys { values: values.into(), timestamps: Timestamps::new() };
+        let client = Client::new(&node.uri(), Some("own")).unwrap();
+        let hidden = keys.hidden(&client, "others", &map).await.unwrap();
+        assert_eq!(
+            hidden,
+            Hidden { private: ["private".into()].into(), absent: ["deleted".into()].into() }
+        );
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::time::Duration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kvs_types::UnixMillis;
 
-use super::{Copied, object_name};
+use super::{Copied, EXPOSED, object_name};
 use crate::crd::{ConfigSource, DeploymentStatus, KvsConfigMap, KvsConfigMapStatus};
 use crate::ready::ReadyCondition;
 use crate::status::time;
@@ -25,7 +25,7 @@ const REFUSALS: [&str; 9] = [
 ];
 
 /// The further ones of `source: cluster`.
-const OBJECT_REFUSALS: [&str; 3] = ["ObjectTaken", "TypeMismatch", "StoreReplaced"];
+const OBJECT_REFUSALS: [&str; 4] = ["ObjectTaken", "TypeMismatch", "StoreReplaced", EXPOSED];
 
 /// How the keys have become equal to their object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

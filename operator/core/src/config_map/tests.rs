@@ -348,6 +348,7 @@ fn scopes_are_for_the_prefixes_alone() {
     let (read, write) = (map(json!({})), map(json!({ "prefix": "b", "source": "configMap" })));
     assert_eq!(scopes([&read, &read]), ["read:shop/web", "admin:resources:read:shop/web"]);
     let both = scopes([&read, &write]);
+    assert_eq!(scopes_of_others(&scopes([&read])), ["read:shop/web"]);
     assert_eq!(both.len(), 7);
     assert!(
         both.iter().all(|scope| scope.ends_with(":b") || scope.ends_with(":shop/web")),
@@ -457,13 +458,49 @@ fn the_cursor_is_saved_with_the_delete_of_a_key_whose_time_is_not_recorded() {
 }
 
 #[test]
-fn a_secret_in_a_config_map_gets_a_warning_without_its_value() {
-    let (secret, open) = (bytes(&[("a", "1"), ("secrets/db", "plum7")]), bytes(&[("a", "1")]));
-    let warning = exposure(&map(json!({})), &secret).unwrap();
-    assert!(warning.contains("shop/web/secrets/db") && !warning.contains("plum7"), "{warning}");
-    assert!(exposure(&map(json!({ "prefix": "shop/secrets" })), &open).is_some());
-    assert_eq!(exposure(&map(json!({})), &open), None);
-    assert_eq!(exposure(&map(json!({ "kind": "Secret" })), &secret), None);
+fn secret_and_private_keys_are_refused_for_a_config_map_without_their_values() {
+    let (secret, open) = (bytes(&[("a", "1"), ("secrets/db", "plum7")]), bytes(&[("a", "plum7")]));
+    let (none, private) =
+        (Hidden::default(), Hidden { private: ["a".into()].into(), absent: [].into() });
+    for (prefix, values, hidden, named) in [
+        ("shop", &secret, &none, "secrets/db"),
+        ("shop/secrets", &open, &none, "a"),
+        ("shop", &open, &private, "a"),
+    ] {
+        let (why, text) =
+            reason(check_exposure(&map(json!({ "prefix": prefix })), values, hidden, None));
+        assert_eq!(why, EXPOSED);
+        assert!(
+            text.contains(&format!("below {prefix} are secret or private: {named};")),
+            "{text}"
+        );
+        assert!(!text.contains("plum7") && !text.contains("earlier copies"), "{text}");
+        let of_secret = map(json!({ "prefix": prefix, "kind": "Secret" }));
+        assert_eq!(check_exposure(&of_secret, values, hidden, None), Ok(()));
+    }
+    assert_eq!(check_exposure(&map(json!({})), &open, &none, None), Ok(()));
+}
+
+#[test]
+fn earlier_copies_of_secrets_are_named_and_go_once_the_spec_leaves_them_out() {
+    let (all, values) = (map(json!({})), bytes(&[("a", "1"), ("secrets/db", "plum7")]));
+    let live = created(&all, &data(&all, &values).unwrap());
+    let (_, text) = reason(check_exposure(&all, &values, &Hidden::default(), Some(&live)));
+    assert!(text.ends_with("earlier copies of them: secrets.db"), "{text}");
+
+    let (some, open) =
+        (map(json!({ "items": [{ "key": "a", "name": "a" }] })), bytes(&[("a", "1")]));
+    assert_eq!(check_exposure(&some, &open, &Hidden::default(), Some(&live)), Ok(()));
+    let Ok(ObjectStep::Patch(patch)) = next(&some, &open, &store(1), Some(&live)) else { panic!() };
+    assert_eq!(patch["data"], json!({ "secrets.db": null }));
+}
+
+#[test]
+fn a_value_whose_readers_are_unknown_stays_in_a_config_map_but_never_enters_it() {
+    let (of, hidden) = (map(json!({})), Hidden { private: [].into(), absent: ["a".into()].into() });
+    let live = created(&of, &bytes(&[("a", "1")]));
+    let check = |value| check_exposure(&of, &bytes(&[("a", value)]), &hidden, Some(&live));
+    assert_eq!((check("1"), reason(check("2")).0), (Ok(()), "Retrying"));
 }
 
 fn true_conditions(status: &KvsConfigMapStatus) -> Vec<&str> {

@@ -98,7 +98,7 @@ pub struct KvsConfigMapSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub apply: Option<ApplyOptions>,
 
-    /// Kind of the object: `ConfigMap` or `Secret`.
+    /// Kind of the object: `ConfigMap` or `Secret`. Secret and private keys are copied only into a Secret.
     #[serde(default)]
     pub kind: ObjectKind,
 
