@@ -1,5 +1,5 @@
-# A cluster with backups in S3, which are kept for a week: `kubectl kvs backup db` creates one now, backup-schedule.yaml
-# one every night. The key is in a Secret:
+# A cluster with daily backups in S3. Each node keeps its newest seven, and all from the last week. `kubectl kvs backup db`
+# creates one now, and backup-schedule.yaml one every night at a fixed time. The key is in a Secret:
 # kubectl create secret generic backup-key --from-literal=id=… --from-literal=secret=…
 apiVersion: kvs.kalzu.dev/v1alpha1
 kind: KvsCluster

@@ -1,5 +1,6 @@
 # A cluster that starts from a backup on a volume. As in from-backup.yaml, it needs the cluster file of the old cluster,
-# whose nodes and disks must be gone.
+# whose nodes must be gone. For a backup on a disk of the old cluster, give that disk's claim, such as
+# `claimName: data-db-2`, and `target: /data/kvs/backups`.
 apiVersion: kvs.kalzu.dev/v1alpha1
 kind: KvsCluster
 metadata:

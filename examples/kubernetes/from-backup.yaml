@@ -7,7 +7,7 @@
 #
 #   kubectl create secret generic db-identity --from-file=cluster.kvs
 #
-# The nodes of the old cluster must be gone, with their disks.
+# The nodes of the old cluster must be gone. Delete their disks once the new cluster is ready.
 apiVersion: kvs.kalzu.dev/v1alpha1
 kind: KvsCluster
 metadata:

@@ -50,6 +50,8 @@ pub const TLS_VOLUME: &str = "tls";
 /// The variable for the setting `allow_plain_http`. Nodes of 0.5 ignore it, but would not start with the setting in a file,
 /// and the operator cannot tell the release of an image.
 pub const ALLOW_PLAIN_HTTP: &str = "KVS_ALLOW_PLAIN_HTTP";
+/// Where a node's container mounts its disk.
+pub const DATA_DIRECTORY: &str = "/data";
 /// Where containers mount a claim with backups.
 pub const BACKUP_DIRECTORY: &str = "/backups";
 pub const CLIENT_PORT: u16 = 8080;

@@ -205,7 +205,8 @@ impl fmt::Display for Notice {
             Self::RestoreSkipped(backup) => write!(
                 f,
                 "backup {backup} is not restored, because the cluster uses disks that existed before it: to restore \
-                 the backup, delete the KvsCluster and its claims, and create it again"
+                 the backup, create a KvsCluster with another name; or, unless the backup is on one of these disks, delete \
+                 the KvsCluster and its claims, and create it again"
             ),
             Self::ReplacementSkipped(at) => write!(
                 f,

@@ -20,10 +20,13 @@ pub(super) async fn report(snapshot: &Snapshot) -> BackupReport {
     BackupReport(join_all(asking).await.into_iter().flatten().collect())
 }
 
-fn of_member(BackupStatus { last_success, last_failure, .. }: BackupStatus) -> MemberBackups {
+fn of_member(
+    BackupStatus { target, last_success, last_failure, .. }: BackupStatus,
+) -> MemberBackups {
     let succeeded = last_success.as_ref().and_then(|backup| backup.created);
     let failure = last_failure.filter(|failure| Some(failure.at) > succeeded);
     MemberBackups {
+        target,
         last: last_success.map(|backup| backup.name),
         failure: failure.map(|failure| truncate(&failure.reason, MAX_LENGTH)),
     }

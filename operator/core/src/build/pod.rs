@@ -7,7 +7,8 @@ use super::{Config, ResourceBuilder, dedup_by, merge, to_json};
 use crate::connection::ClientPort;
 use crate::crd::TlsMode;
 use crate::names::{
-    ALLOW_PLAIN_HTTP, BACKUP_DIRECTORY, CLIENT_PORT, CONTAINER, LINK_PORT, PEER_PORT, TLS_VOLUME,
+    ALLOW_PLAIN_HTTP, BACKUP_DIRECTORY, CLIENT_PORT, CONTAINER, DATA_DIRECTORY, LINK_PORT,
+    PEER_PORT, TLS_VOLUME,
 };
 
 /// Readable for owner and group; `fsGroup` sets the group.
@@ -189,7 +190,7 @@ impl ResourceBuilder<'_> {
 
     fn mounts(&self) -> Vec<Value> {
         let mut mounts = vec![
-            json!({ "name": "data", "mountPath": "/data" }),
+            json!({ "name": "data", "mountPath": DATA_DIRECTORY }),
             mount("config", "/etc/kvs/config"),
             mount("live", "/etc/kvs/live"),
             mount("identity", "/etc/kvs/identity"),

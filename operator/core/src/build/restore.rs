@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::pod::{claimed, mount, secret};
 use super::{ResourceBuilder, claim, dedup_by, merge, to_json};
 use crate::crd::FromBackup;
-use crate::names::{BACKUP_DIRECTORY, CLUSTER_FILE, RESTORE};
+use crate::names::{BACKUP_DIRECTORY, CLUSTER_FILE, DATA_DIRECTORY, RESTORE};
 use crate::observed::RestoreState;
 
 impl ResourceBuilder<'_> {
@@ -49,12 +49,17 @@ impl ResourceBuilder<'_> {
     fn restore_container(&self, backup: &FromBackup) -> Value {
         let mut container = self.base_container();
         let mut mounts = vec![
-            json!({ "name": "data", "mountPath": "/data" }),
+            json!({ "name": "data", "mountPath": DATA_DIRECTORY }),
             mount("identity", "/etc/kvs/identity"),
         ];
         mounts.extend(self.ca_bundle().map(|(_, mount, _)| mount));
         mounts.extend(backup.claim_name.as_ref().map(|_| mount("backups", BACKUP_DIRECTORY)));
-        let prefix = backup.target.trim_end_matches('/');
+        let target = backup.target.trim_end_matches('/');
+        // The disk of a former node cannot be where that node had it, since the new disk is there.
+        let prefix = match target.strip_prefix(DATA_DIRECTORY) {
+            Some(folder) => format!("{BACKUP_DIRECTORY}{folder}"),
+            None => target.to_owned(),
+        };
         merge(
             &mut container,
             json!({
@@ -84,7 +89,7 @@ impl ResourceBuilder<'_> {
             value.as_ref().map(|value| json!({ "name": name, "value": value }))
         };
         // An archive without its manifest, such as a download, is first unpacked into a temporary folder.
-        let mut all = vec![json!({ "name": "TMPDIR", "value": "/data" })];
+        let mut all = vec![json!({ "name": "TMPDIR", "value": DATA_DIRECTORY })];
         all.extend(key("AWS_ACCESS_KEY_ID", "id"));
         all.extend(key("AWS_SECRET_ACCESS_KEY", "secret"));
         all.extend(key("KVS_BACKUP_KEY", "age-key"));

@@ -52,8 +52,8 @@ pub struct KvsBackupScheduleSpec {
     #[schemars(length(min = 9, max = 128), extend("x-kubernetes-validations" = cron()))]
     pub schedule: String,
 
-    /// Number of finished `KvsBackup`s to keep. Deleting one does not delete the backup itself; nodes delete
-    /// backups older than `backup_retention` (default: 7 days).
+    /// Number of finished `KvsBackup`s to keep. Deleting one does not delete the backup itself: a node keeps
+    /// its newest seven backups, and all that are younger than `backup_retention` (default: 7 days).
     #[serde(default = "seven")]
     #[schemars(range(min = 1, max = 100))]
     pub keep: i32,

@@ -108,7 +108,7 @@ pub struct Bootstrap {
     pub from_backup: FromBackup,
 }
 
-/// A backup in an S3 bucket or on a volume.
+/// A backup in an S3 bucket, on a volume, or on the disk of a former node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = rules(&[(
@@ -117,15 +117,17 @@ pub struct Bootstrap {
 )])))]
 pub struct FromBackup {
     /// Location of the backup, as in `status.target` of its `KvsBackup`: a bucket and prefix such as
-    /// `s3://backups/db`, or a folder such as `/backups/db`, where `/backups` is the root of `claimName`.
+    /// `s3://backups/db`, or a folder such as `/backups/db`, where `/backups` is the root of `claimName`. On the disk of
+    /// a node, the folder is `/data/kvs/backups`.
     #[schemars(length(min = 1, max = 512), extend("x-kubernetes-validations" = rules(&[(
         "self.matches('^s3://[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](/[^/\\\\s]+)*$') || \
-         self.matches('^/backups(/[A-Za-z0-9_][A-Za-z0-9._-]*)*$')",
-        "spec.bootstrap.fromBackup.target is not valid; write s3://bucket or s3://bucket/prefix, or a folder below /backups",
+         self.matches('^/(backups|data)(/[A-Za-z0-9_][A-Za-z0-9._-]*)*$')",
+        "spec.bootstrap.fromBackup.target is not valid; write s3://bucket or s3://bucket/prefix, or a folder below /backups or /data",
     )])))]
     pub target: String,
 
-    /// Name of the `PersistentVolumeClaim` with the backup, if `target` is a folder. It can have any access mode.
+    /// Name of the `PersistentVolumeClaim` with the backup, if `target` is a folder. It can have any access mode,
+    /// and can be a disk of a deleted cluster with another name, such as `data-db-2`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253), extend("x-kubernetes-validations" = rules(&[(
         OBJECT_NAME,

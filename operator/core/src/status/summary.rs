@@ -7,7 +7,7 @@ use crate::observed::StoreState;
 /// Sets the fields that follow from the conditions, once those are complete.
 pub fn with_summary(status: KvsClusterStatus) -> KvsClusterStatus {
     let last_backup = backups::last(&status)
-        .map(|(at, name)| LastBackup { name: name.to_owned(), time: time(at) });
+        .map(|backup| LastBackup { name: backup.name, time: time(backup.time) });
     KvsClusterStatus { state: Some(state(&status).to_owned()), last_backup, ..status }
 }
 

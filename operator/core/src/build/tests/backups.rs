@@ -45,6 +45,15 @@ fn a_restore_only_reads_its_claim_and_has_room_to_inspect_a_download() {
 }
 
 #[test]
+fn a_restore_reads_the_folder_of_backups_on_the_disk_of_a_former_node() {
+    let pod = restore_pod(json!({ "target": "/data/kvs/backups", "claimName": "data-old-2" }));
+    let container = &pod["spec"]["containers"][0];
+    assert_eq!(container["args"][2], "/backups/kvs/backups/kvs-1.tar.zst");
+    let mount = json!({ "name": "backups", "mountPath": "/backups", "readOnly": true });
+    assert_eq!(*named(&container["volumeMounts"], "backups"), mount);
+}
+
+#[test]
 fn a_restore_can_use_the_role_of_the_nodes() {
     let mut backup = json!({ "target": "s3://abc", "endpoint": "https://s3.example.org" });
     let pod = restore_pod(backup.clone());
