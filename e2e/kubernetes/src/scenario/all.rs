@@ -202,8 +202,9 @@ pub(super) static ALL: &[Scenario] = &[
     },
     Scenario {
         name: "recreate-resources",
-        criteria: "KvsCluster, KvsUser and KvsConfigMap deleted and created again: the KvsUser takes its user back, \
-                   and an adopted Secret is never deleted",
+        criteria: "KvsCluster, KvsUser and KvsConfigMap deleted and created again: the old token ends as the cluster \
+                   starts, the KvsUser takes its user back, and an adopted Secret is never deleted; pending pods count \
+                   as an outage; a backup on a data disk does not count as BackedUp, and is restored from there",
         gate: false,
         requires: &[],
         run: |testbed, namespace| Box::pin(users::recreate_resources(testbed, namespace)),
@@ -460,7 +461,7 @@ pub(super) static ALL: &[Scenario] = &[
     Scenario {
         name: "reinstalled-users",
         criteria: "KvsUsers deleted and applied again: their access ends, and then they own their keys again; \
-                   a missed deletion is reported",
+                   a missed deletion ends it too",
         gate: false,
         requires: &[],
         run: |testbed, namespace| Box::pin(users::reinstall(testbed, namespace)),
@@ -520,8 +521,8 @@ pub(super) static ALL: &[Scenario] = &[
     Scenario {
         name: "config-map",
         criteria: "examples/kubernetes/config-map.yaml: a changed key is in the ConfigMap within 2 s; edited and \
-                   deleted objects are restored within 5 s, also a Secret; objects of others and colliding names are \
-                   reported and change nothing; while the cluster is hibernated, the last content stays; keys follow \
+                   deleted objects are restored within 5 s, also a Secret; objects of others, colliding names, and secret \
+                   or private keys for a ConfigMap are reported and change nothing; while the cluster is hibernated, the last content stays; keys follow \
                    a ConfigMap; a refusal has one status and one event",
         gate: false,
         requires: &[],

@@ -1,5 +1,6 @@
 //! `KvsBackup` and `KvsBackupSchedule`: each backup is created once, even if the operator is killed.
 
+pub(super) mod on_disk;
 mod without_s3;
 
 use std::collections::BTreeSet;
@@ -62,7 +63,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
 async fn cluster_shows_backups(cluster: &Cluster, last: &str) -> Result<(), Failure> {
     let failing = Cluster::new(&cluster.testbed, &cluster.namespace, "failing");
     failing.make(json!({ "replicas": 1, "config": { "backup_target": "/read-only" } })).await?;
-    cluster.wait_for_condition("BackedUp", "True", last, MADE).await?;
+    cluster.wait_for_condition("BackedUp", "False", &format!("{last}, on the disk"), MADE).await?;
     failing.wait_for_condition("BackedUp", "False", "BackupFailed: failing-0: ", MADE).await?;
     failing.wait_for_condition("Degraded", "True", "`backup_target`", MADE).await?;
     let script = "kubectl get kvs --no-headers | awk '{ print $1, $7, $8 ~ /^[0-9]/ }'";

@@ -138,6 +138,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     let follows = object_follows_keys(&shop).await?;
     let back = object_comes_back(&shop).await?;
     refusals_are_reported(&shop).await?;
+    secrets_stay_out_of_config_maps(&shop).await?;
     other_type_is_reported(&shop).await?;
     size_is_reported(&shop.cluster).await?;
     let polled = keys_follow_object(&shop).await?;
@@ -145,7 +146,7 @@ pub(super) async fn run(testbed: &Testbed, namespace: &str) -> Outcome {
     objects_go_with_their_owner(&shop).await?;
     Ok(format!(
         "a changed key is in the ConfigMap after {follows:.1?}; edited and deleted objects are restored after at most \
-         {back:.1?}; a changed source is in the keys after {polled:.1?}; objects of others, colliding names and a \
+         {back:.1?}; a changed source is in the keys after {polled:.1?}; objects of others, secrets, colliding names and a \
          hibernated cluster change nothing and are reported"
     ))
 }
@@ -224,6 +225,32 @@ async fn refusals_are_reported(shop: &Shop) -> Result<(), Failure> {
     shop.ask("DELETE", "shop/config/a/b", None).await?;
     shop.has("web", &[("theme", "light"), ("a.b", "1")], SOON).await?;
     reports(&shop.cluster, "web", "InSync", "").await
+}
+
+async fn secrets_stay_out_of_config_maps(shop: &Shop) -> Result<(), Failure> {
+    const REFUSED: &str = "SecretInConfigMap";
+    let cluster = &shop.cluster;
+    make(cluster, "leaky", json!({ "prefix": "shop" })).await?;
+    reports(cluster, "leaky", REFUSED, "secrets/payment/token").await?;
+    let is_absent = cluster.of::<ConfigMap>().get_opt("leaky").await?.is_none();
+    expect(is_absent, || "a ConfigMap was created for a secret".into())?;
+
+    shop.put("bank/name", "1").await?;
+    shop.put("bank/pin", "1").await?;
+    make(cluster, "leaky", json!({ "prefix": "bank" })).await?;
+    shop.has("leaky", &[("name", "1"), ("pin", "1")], SOON).await?;
+    for pod in ["db-0", "db-1"] {
+        cluster.kvs_in(pod, &["chmod", "cdwr--------", "bank/pin"]).await?;
+    }
+    shop.put("bank/pin", "2").await?;
+    reports(cluster, "leaky", REFUSED, "earlier copies of them: pin").await?;
+    shop.has("leaky", &[("name", "1"), ("pin", "1")], Duration::ZERO).await?;
+
+    let open = json!({ "prefix": "bank", "items": [{ "key": "name", "name": "name" }] });
+    make(cluster, "leaky", open).await?;
+    shop.has("leaky", &[("name", "1")], SOON).await?;
+    cluster.of::<KvsConfigMap>().delete("leaky", &DeleteParams::default()).await?;
+    Ok(())
 }
 
 async fn other_type_is_reported(shop: &Shop) -> Result<(), Failure> {

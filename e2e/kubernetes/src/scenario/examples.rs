@@ -47,6 +47,11 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
         include_str!("../../../../examples/kubernetes/backup-upload.yaml"),
         "backups (only its claim)",
     ),
+    (
+        "backup-copy",
+        include_str!("../../../../examples/kubernetes/backup-copy.yaml"),
+        "none, for lack of an image with cp",
+    ),
     ("backup", include_str!("../../../../examples/kubernetes/backup.yaml"), "backups"),
     (
         "backup-schedule",

@@ -85,7 +85,7 @@ async fn memory(testbed: &Testbed) -> Result<u64, Failure> {
 }
 
 /// A metric of the leader, by its name without the prefix, and with its labels.
-async fn metric(testbed: &Testbed, series: &str) -> Result<u64, Failure> {
+pub(super) async fn metric(testbed: &Testbed, series: &str) -> Result<u64, Failure> {
     let (leader, _) = testbed.leader(Duration::from_secs(30)).await?;
     let (text, start) =
         (metrics(&testbed.client, &leader).await?, format!("kvs_operator_{series} "));

@@ -11,7 +11,7 @@ use kvs_operator_core::crd::{KvsConfigMap, KvsUser};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::{Outcome, config_map, examples, injected};
+use super::{Outcome, backups, config_map, examples, injected};
 use crate::failure::{Failure, expect};
 use crate::kubernetes;
 use crate::testbed::{Agent, Cluster, Testbed};
@@ -237,7 +237,7 @@ pub(super) async fn reinstall(testbed: &Testbed, namespace: &str) -> Outcome {
     }
     delete_in_unlucky_orders(&guarded, &of_pod).await?;
     Ok("a token and a ServiceAccount lose their access with their KvsUsers, and own their keys again when these return, \
-        also under another name; a second KvsUser keeps the access; a missed deletion is reported"
+        also under another name; a second KvsUser keeps the access; a missed deletion ends it too"
         .into())
 }
 
@@ -271,14 +271,8 @@ async fn delete_in_unlucky_orders(guarded: &Guarded, token: &str) -> Result<(), 
         .patch("second", &PatchParams::default(), &Patch::Merge(invalid))
         .await?;
     delete("second").await?;
-    guarded.cluster.wait_for_condition("UsersOrphaned", "True", "KvsUser second", NOTICED).await?;
-    guarded.is_for_the_shop(token, "chair").await?;
-    apply("second", true).await?;
-    delete("second").await?;
-    until("the access and its report have ended", NOTICED, async || {
-        let all = guarded.cluster.get().await?.status.unwrap_or_default().conditions;
-        let status = guarded.asks("PUT", "/kv/shop/chair", token).await?;
-        Ok((status == 403 && all.iter().all(|one| one.type_ != "UsersOrphaned")).then_some(()))
+    until("the access has ended", NOTICED, async || {
+        Ok((guarded.asks("PUT", "/kv/shop/chair", token).await? == 403).then_some(()))
     })
     .await
     .map(drop)
@@ -324,11 +318,16 @@ pub(super) async fn recreate_resources(testbed: &Testbed, namespace: &str) -> Ou
         Ok((guarded.asks("GET", "/readyz", &first).await? == 200).then_some(()))
     })
     .await?;
-    cluster.wait_for_condition("UsersOrphaned", "True", "KvsUser cart", NOTICED).await?;
+    let status = guarded.asks("GET", "/kv/shop/lamp", &first).await?;
+    expect(status == 401, || format!("the token of the deleted KvsUser gets {status}"))?;
     let (_, took) = apply(&first).await?;
     let now = cluster.of::<Secret>().get("mine").await?.uid();
     expect(now == uid, || "the adopted Secret was deleted".into())?;
-    Ok(format!("the same user has a new token after {took:.1?}; the adopted Secret stayed"))
+    let restored = backups::on_disk::run(cluster).await?;
+    Ok(format!(
+        "the deleted KvsUser had no access when its cluster returned; the same user has a new token after {took:.1?}; \
+         the adopted Secret stayed; {restored}"
+    ))
 }
 
 /// Creates a `KvsUser`.

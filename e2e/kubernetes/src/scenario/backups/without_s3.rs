@@ -29,6 +29,7 @@ pub(super) async fn run(cluster: &Cluster, backup: &str) -> Outcome {
     // The last node makes the backup.
     cluster.kvs_in(&format!("db-{}", replicas - 1), &["put", "saved", "4711"]).await?;
     let (name, _) = restore::back_up(cluster).await?;
+    cluster.wait_for_condition("BackedUp", "True", &name, WITHIN).await?;
     download(cluster, &name, "tar.zst.age").await?;
     // No image here has tar. This leaves the same as `kubectl cp`: an archive without its manifest.
     cluster.kvs(&["backup", "download", &name, &format!("/backups/{name}.tar.zst.age")]).await?;
