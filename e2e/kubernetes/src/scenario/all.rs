@@ -427,8 +427,8 @@ pub(super) static ALL: &[Scenario] = &[
     },
     Scenario {
         name: "edge-updates",
-        criteria: "a dead machine and one with Windows stop no update of the edges; an update whose pods get no copy \
-                   stops early; new prefixes make no edge unready while the hub is away",
+        criteria: "an update that the hub refuses stops at the first machine, which keeps serving; with a limit of two, a \
+                   dead machine and one with Windows stop no update; new prefixes make no edge unready while the hub is away",
         gate: false,
         requires: &[Requirement::Helm],
         run: |testbed, namespace| Box::pin(edges::updates::run(testbed, namespace)),

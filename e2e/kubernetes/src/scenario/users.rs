@@ -314,12 +314,15 @@ pub(super) async fn recreate_resources(testbed: &Testbed, namespace: &str) -> Ou
     cluster.make(spec).await?;
     cluster.wait_until_settled(3, Duration::from_secs(90)).await?;
     // The new Service has another address, and the cluster's DNS caches the former one for 30 s.
+    let health = format!("{}/readyz", cluster.url());
     until("the new Service answers", Duration::from_mins(1), async || {
-        Ok((guarded.asks("GET", "/readyz", &first).await? == 200).then_some(()))
+        Ok((guarded.agent.ask("GET", &health, None, None).await?.status == 200).then_some(()))
     })
     .await?;
-    let status = guarded.asks("GET", "/kv/shop/lamp", &first).await?;
-    expect(status == 401, || format!("the token of the deleted KvsUser gets {status}"))?;
+    until("the token of the deleted KvsUser is rejected", SOON, async || {
+        Ok((guarded.asks("GET", "/kv/shop/lamp", &first).await? == 401).then_some(()))
+    })
+    .await?;
     let (_, took) = apply(&first).await?;
     let now = cluster.of::<Secret>().get("mine").await?.uid();
     expect(now == uid, || "the adopted Secret was deleted".into())?;

@@ -87,10 +87,20 @@ async fn start_with_empty_invitation(hub: &Cluster, agent: &Agent) -> Result<(),
     kubectl(hub, &["delete", "pods", "-l", EDGES]).await?;
     let count = async || Ok((chart::edge_pods(hub).await?.len() == machines).then_some(()));
     until("each machine has a new pod", SOON, count).await?;
-    until_all_answer(hub, agent, "/kv/flags/a?raw", (200, "first")).await?;
-    let status = kubectl(hub, &["exec", "daemonset/config", "--", "kvs", "edge", "status"]).await;
-    let status = status.unwrap_or_else(|failure| failure.to_string());
-    expect(status.contains("cannot use the invitation"), || format!("the edge reports {status}"))
+    // These pods are not ready without the hub, and the Service leads to them nevertheless.
+    let flag = "http://config:8080/kv/flags/a?raw";
+    let read = async || chart::expect_value(agent, flag, r#""first""#).await.map(Some);
+    until("the edge of this machine serves its data", SOON, read).await?;
+    let report = async || {
+        let status =
+            kubectl(hub, &["exec", "daemonset/config", "--", "kvs", "edge", "status"]).await;
+        let status = status.unwrap_or_else(|failure| failure.to_string());
+        expect(status.contains("cannot use the invitation"), || {
+            format!("the edge reports {status}")
+        })
+        .map(Some)
+    };
+    until("an edge names the invitation", SOON, report).await.map(drop)
 }
 
 async fn change_prefixes(hub: &Cluster, agent: &Agent) -> Result<(), Failure> {

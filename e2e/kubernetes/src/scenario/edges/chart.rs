@@ -122,7 +122,11 @@ pub(in crate::scenario) async fn until_all_answer(
     let look = async || {
         let pods = edge_pods(hub).await?;
         let are_ready = !pods.is_empty() && pods.iter().all(kubernetes::is_ready);
-        expect(are_ready, || "an edge is not ready".into())?;
+        if !are_ready {
+            // A new pod may be waiting for a usable invitation.
+            refresh_mounts(hub).await?;
+            return Err(Failure::new("an edge is not ready"));
+        }
         for edge in Scheme::PlainHttp.addresses(&pods) {
             let answer = agent.ask("GET", &format!("{edge}{path}"), None, None).await?;
             if answer.status != status || !answer.body.contains(text) {

@@ -18,8 +18,6 @@ const PULL: &str = "--hub https://hub:8080 --pull config";
 const KEY: &str = "/kv/config/a?raw";
 /// Node objects without a kubelet, and their systems.
 const ABSENT: [(&str, &str); 2] = [("kvs-e2e-dead", "linux"), ("kvs-e2e-windows", "windows")];
-/// The machines that the chart updates at a time.
-const AT_A_TIME: usize = 2;
 /// Several periods of the readiness probe.
 const PROBED: Duration = Duration::from_secs(8);
 
@@ -32,26 +30,37 @@ pub(in crate::scenario) async fn run(testbed: &Testbed, namespace: &str) -> Outc
     until_all_answer(&hub, &agent, KEY, (200, "1")).await?;
     let machines = edge_pods(&hub).await?.len();
 
-    let past_absent = update_past_absent_machines(&hub, machines).await;
-    remove_absent_machines(&hub).await?;
     let folder = chart::host_path(&hub).await?;
-    let on_disk = machines.saturating_sub(AT_A_TIME);
-    let (new_folder, empty_dir) = (format!("{folder}-new"), String::new());
+    let new_folder = format!("{folder}-new");
+    // Without data, a new pod refuses reads. Without hostPath, the old one serves beside it.
+    let with_data = Stop { reached: 1, replaced: 1, status: 200 };
+    let without_data = Stop { status: 503, ..with_data };
+    let beside_old = Stop { reached: 2, replaced: 0, status: 503 };
     check_steps([
-        ("a dead machine and one with Windows", past_absent),
+        ("a wrong audience", break_update(&hub, &agent, &folder, with_data).await),
         (
-            "a wrong audience with a new hostPath",
-            break_update(&hub, &agent, &new_folder, on_disk).await,
+            "the same with a new hostPath",
+            break_update(&hub, &agent, &new_folder, without_data).await,
         ),
-        (
-            "a wrong audience without hostPath",
-            break_update(&hub, &agent, &empty_dir, machines).await,
-        ),
+        ("the same without hostPath", break_update(&hub, &agent, "", beside_old).await),
+        ("a dead machine and one with Windows", update_past_absent_machines(&hub, machines).await),
+        ("their removal", remove_absent_machines(&hub).await),
         ("new prefixes while the hub is away", replace_prefixes_offline(&hub, &agent).await),
     ])?;
     Ok(format!(
-        "{machines} edges were updated past two absent machines, and bad updates stopped early"
+        "bad updates stopped at the first of {machines} edges, and a good one passed two absent machines"
     ))
+}
+
+/// How far a bad update gets.
+#[derive(Clone, Copy)]
+struct Stop {
+    /// The most machines that get a new pod.
+    reached: usize,
+    /// The most machines that lose their old pod.
+    replaced: usize,
+    /// How a new pod answers a read.
+    status: u16,
 }
 
 fn machine(pod: &Pod) -> Option<&str> {
@@ -71,7 +80,9 @@ async fn update_past_absent_machines(hub: &Cluster, machines: usize) -> Result<(
     }
     let has_pod = async || Ok((edge_pods(hub).await?.len() > machines).then_some(()));
     until("the dead machine has a pod", SOON, has_pod).await?;
-    chart::upgrade(hub, "podLabels.updated=yes").await?;
+    // The dead machine counts against the limit.
+    chart::upgrade(hub, "podLabels.updated=yes,updateStrategy.rollingUpdate.maxUnavailable=2")
+        .await?;
     let are_updated = async || {
         let pods = edge_pods(hub).await?;
         let updated =
@@ -101,37 +112,43 @@ async fn remove_absent_machines(hub: &Cluster) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Rolls out pods that have no data and that the hub refuses, and takes that back. `serving` edges must remain.
+/// Rolls out pods that the hub refuses, and takes that back.
 async fn break_update(
     hub: &Cluster,
     agent: &Agent,
     host_path: &str,
-    serving: usize,
+    stop: Stop,
 ) -> Result<(), Failure> {
     chart::wait_for_rollout(hub).await?;
+    let machines = edge_pods(hub).await?.len();
     chart::upgrade(hub, &format!("hostPath={host_path},hub.audience=wrong,podLabels.bad=yes"))
         .await?;
-    let stopped = check_stopped(hub, agent, serving).await;
+    let stopped = check_stopped(hub, agent, machines, stop).await;
     let folder = chart::host_path(hub).await?;
     chart::upgrade(hub, &format!("hostPath={folder},hub.audience=kvs,podLabels.bad=no")).await?;
     stopped.and(chart::wait_for_rollout(hub).await)
 }
 
-async fn check_stopped(hub: &Cluster, agent: &Agent, serving: usize) -> Result<(), Failure> {
+async fn check_stopped(
+    hub: &Cluster,
+    agent: &Agent,
+    machines: usize,
+    stop: Stop,
+) -> Result<(), Failure> {
     let is_bad = |pod: &Pod| pod.labels().get("bad").is_some_and(|value| value == "yes");
-    let refuses = async || {
+    let answers = async || {
         let mut pods = edge_pods(hub).await?;
         pods.retain(is_bad);
         let Some(edge) = Scheme::PlainHttp.addresses(&pods).pop() else { return Ok(None) };
-        let answer = agent.ask("GET", &format!("{edge}/readyz"), None, None).await?;
-        expect(answer.status == 503 && answer.body.contains("first copy"), || format!("{answer:?}"))
-            .map(Some)
+        let answer = agent.ask("GET", &format!("{edge}{KEY}"), None, None).await?;
+        expect(answer.status == stop.status, || format!("{answer:?}")).map(Some)
     };
-    until("a pod without a copy says that it is not ready", SOON, refuses).await?;
+    until(&format!("a new pod answers a read with {}", stop.status), SOON, answers).await?;
+    let serving = machines.saturating_sub(stop.replaced);
     stays(hub, |pods| {
         let (bad, old): (Vec<Pod>, Vec<Pod>) = pods.into_iter().partition(is_bad);
-        expect(!bad.iter().any(is_ready), || "a pod without a copy is ready".into())?;
-        expect(bad.len() <= AT_A_TIME, || format!("the update reached {} machines", bad.len()))?;
+        expect(!bad.iter().any(is_ready), || "a pod that the hub refuses is ready".into())?;
+        expect(bad.len() <= stop.reached, || format!("the update reached {} machines", bad.len()))?;
         let left = old.iter().filter(|pod| is_ready(pod)).count();
         expect(left >= serving, || format!("only {left} edges still serve, and not {serving}"))
     })
