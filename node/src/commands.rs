@@ -23,9 +23,9 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use clap_complete::Shell;
 use kvs_cli::{
-    CommandResult, RunBlocking as _, accounts, background, bench, config, conflicts, copy, delete,
-    deploy, diff, edit, env, erase, export, failure, get, grep, history, import, instances, list,
-    login, member, metadata, output, put, render, retention, rollback, schema, session, site,
+    CommandResult, RunBlocking as _, accounts, background, bench, ca, config, conflicts, copy,
+    delete, deploy, diff, edit, env, erase, export, failure, get, grep, history, import, instances,
+    list, login, member, metadata, output, put, render, retention, rollback, schema, session, site,
     status, systemd, token, ui, usage, watch,
 };
 use kvs_system::config::Environment;
@@ -109,6 +109,7 @@ enum Command {
     Explain(metadata::Explain),
     Login(login::Login),
     Logout(login::Logout),
+    Ca(ca::Ca),
     User(accounts::Users),
     Group(accounts::Groups),
     Token(token::Tokens),
@@ -208,6 +209,7 @@ impl Command {
             Self::Explain(explain) => explain.run_blocking(&environment),
             Self::Login(login) => login.run_blocking(&environment),
             Self::Logout(logout) => logout.run_blocking(&environment),
+            Self::Ca(ca) => ca.run_blocking(&environment),
             Self::User(user) => user.run_blocking(&environment),
             Self::Group(group) => group.run_blocking(&environment),
             Self::Token(token) => token.run_blocking(&environment),

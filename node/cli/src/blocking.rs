@@ -37,7 +37,7 @@ macro_rules! run_blocking {
 }
 
 run_blocking! {
-    accounts::Groups, accounts::Users, conflicts::Conflicts, copy::Copy, copy::Move, delete::Delete,
+    accounts::Groups, accounts::Users, ca::Ca, conflicts::Conflicts, copy::Copy, copy::Move, delete::Delete,
     deploy::Apply, deploy::Deployments, deploy::Plan, diff::Diff, edit::Edit, erase::Erase,
     export::Export, get::Get, grep::Grep, history::History, history::Restore, import::Import,
     instances::Instances, list::Ls,

@@ -56,6 +56,7 @@ mod process;
 pub mod render;
 
 pub mod accounts;
+pub mod ca;
 pub mod login;
 pub mod token;
 pub mod ui;

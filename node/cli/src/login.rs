@@ -1,5 +1,6 @@
 //! `kvs login` and `kvs logout`.
 
+mod contact;
 mod github;
 mod provider;
 
@@ -10,12 +11,13 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use clap::Args;
-use kvs_client::transport::{Tls, Trust};
+use kvs_client::transport::Tls;
 use kvs_client::{Client, ErrorCode, SignInIssuer, WhoAmI, with_scheme};
 use kvs_system::config::Environment;
 use reqwest::Url;
 use serde_json::Value;
 
+use self::contact::Contact;
 use crate::remote::saved::{self, SavedStore};
 use crate::remote::{self, Remote};
 use crate::{CommandResult, Failure, format, output, terminal};
@@ -26,7 +28,8 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// Sign in to a store, and save its address and token under a name.
 ///
 /// Opens the store's identity provider in a browser, and asks for the code that appears there. If the store has no
-/// provider, it asks for a token. Other commands use the saved store only if you name it with --store or `KVS_STORE`.
+/// provider, it asks for a token. If the store has a CA of its own, the command shows the CA's fingerprint, and saves the
+/// CA once you confirm it. Other commands use the saved store only if you name it with --store or `KVS_STORE`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -47,6 +50,10 @@ pub struct Login {
     /// for a new store]
     #[arg(long, value_name = "FILE")]
     ca: Option<PathBuf>,
+
+    /// Trust the store's own CA without a question, if it has this output of `kvs ca --fingerprint`
+    #[arg(long, value_name = "HEX", conflicts_with_all = ["ca", "list", "github"])]
+    ca_fingerprint: Option<String>,
 
     /// Identity provider to use, if the store has several
     #[arg(long, value_name = "URL")]
@@ -114,16 +121,18 @@ impl Login {
             let unread = |error| Failure::new(format!("cannot read {}: {error}", file.display()));
             std::fs::read_to_string(file).map(|text| text.replace('\u{feff}', "")).map_err(unread)
         });
-        let ca = ca.transpose()?;
-        let trust = ca.as_deref().map(Trust::from_pem).transpose()?;
-        let tls = Tls::new(trust.unwrap_or_default(), None);
-        let (node, issuers) = first_to_answer(&url, &tls).await?;
+        let mut contact = Contact { urls: url, ca: ca.transpose()? };
+        if let Some(fingerprint) = &self.ca_fingerprint {
+            contact.pin(fingerprint).await?;
+        }
+        let (node, issuers) = contact.open().await?;
+        let tls = contact.tls()?;
         crate::release::check(&node).await?;
         let name = match self.name.clone().or(known.map(|store| store.name)) {
             Some(name) => name,
             None => default_name(&node).await?,
         };
-        let store = SavedStore::new(&name, url, environment)?;
+        let store = SavedStore::new(&name, contact.urls, environment)?;
         store.check_address()?;
         let token = self.token(&node, issuers, &store).await?;
         let caller = remote::connect(node.base_url().as_str(), token.as_deref(), &tls, TIMEOUT)?;
@@ -135,7 +144,7 @@ impl Login {
             }
             who => Some(who?),
         };
-        store.save(token.as_deref().filter(|_| who.is_some()), ca.as_deref())?;
+        store.save(token.as_deref().filter(|_| who.is_some()), contact.ca.as_deref())?;
         report(&store, who)
     }
 
@@ -149,7 +158,7 @@ impl Login {
         }
         let url = address.split(',').map(normalized).collect::<Result<Vec<_>, _>>()?.join(",");
         let has_name = |store: &SavedStore| self.name.as_ref().is_none_or(|it| *it == store.name);
-        let known = all.into_iter().find(|store| store.url == url && has_name(store));
+        let known = all.into_iter().find(|store| store.may_move_to(&url) && has_name(store));
         Ok((url, known))
     }
 
@@ -228,19 +237,6 @@ fn normalized(address: &str) -> Result<String, Failure> {
     Ok(client.base_url().as_str().trim_end_matches('/').to_owned())
 }
 
-/// A client without credentials, and the providers of its node.
-async fn first_to_answer(urls: &str, tls: &Tls) -> Result<(Client, Vec<SignInIssuer>), Failure> {
-    let mut failure = Failure::usage("there is no address");
-    for url in urls.split(',') {
-        let client = remote::connect(url, None, tls, TIMEOUT)?;
-        match client.sign_ins().await {
-            Ok(offer) => return Ok((client, offer.issuers)),
-            Err(error) => failure = error.into(),
-        }
-    }
-    Err(failure)
-}
-
 async fn default_name(node: &Client) -> Result<String, Failure> {
     let host = node.base_url().host_str().map(str::to_owned);
     let mut names = node.store_name().await.ok().flatten().into_iter().chain(host);
@@ -249,7 +245,7 @@ async fn default_name(node: &Client) -> Result<String, Failure> {
 }
 
 /// Whether requests leave this machine unencrypted.
-fn is_exposed(url: &str) -> bool {
+pub fn is_exposed(url: &str) -> bool {
     let Ok(url) = Url::parse(url) else { return false };
     let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
     let is_own = host.parse::<IpAddr>().map_or(host == "localhost", |ip| ip.is_loopback());

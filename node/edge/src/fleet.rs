@@ -39,7 +39,7 @@ pub struct NewEdge {
 pub struct InvitedEdge {
     /// The first token of the edge. It cannot be read again.
     pub token: String,
-    /// Whether this node serves its clients with TLS.
+    /// Whether this node has a certificate of its own, instead of one from the store's CA.
     pub tls: bool,
     /// The rest of its invitation.
     pub issued: Issued,

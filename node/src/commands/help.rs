@@ -21,8 +21,8 @@ const GROUPS: [(&str, &[&str]); 9] = [
     (
         "Control access",
         &[
-            "login", "logout", "user", "group", "token", "chmod", "chown", "explain", "quota",
-            "audit",
+            "login", "logout", "ca", "user", "group", "token", "chmod", "chown", "explain",
+            "quota", "audit",
         ],
     ),
     ("Move and back up data", &["export", "import", "backup"]),

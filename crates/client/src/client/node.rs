@@ -55,6 +55,16 @@ impl Client {
         Ok(store["store_name"].as_str().map(str::to_owned))
     }
 
+    /// Returns the store's own CA in PEM. `None` if the node presents another certificate, or is older than 0.6.
+    pub async fn ca(&self) -> Result<Option<String>, ClientError> {
+        let response = match self.send(self.request(Method::GET, self.route("ca.crt"))).await {
+            Err(error) if error.status() == Some(404) => return Ok(None),
+            response => response?,
+        };
+        let url = response.url().clone();
+        response.text().await.map(Some).map_err(|error| ClientError::transport(url, error))
+    }
+
     /// Returns whether the node is ready for requests.
     pub async fn readyz(&self) -> Result<bool, ClientError> {
         let response = self.send_any(self.request(Method::GET, self.route("readyz"))).await?;

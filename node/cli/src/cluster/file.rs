@@ -6,11 +6,12 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use kvs_client::ClusterFile;
 use kvs_client::cluster_file::RingError;
+use kvs_client::peer::ca_fingerprint;
 use rustix::fs::{FileType, Mode, fchmod, fstat};
 use serde_json::json;
 
-use crate::CommandResult;
 use crate::output::{self, Table};
+use crate::{CommandResult, Failure, ca};
 
 /// Create a cluster file, which contains the ID, the secret and the first token signing key of a new cluster.
 #[derive(Debug, Args)]
@@ -25,7 +26,7 @@ pub struct New {
     out: Option<PathBuf>,
 }
 
-/// Rotate the cluster's secret in three steps, without downtime.
+/// Rotate the cluster's secret, or replace the CA of its clients, in three steps, without downtime.
 ///
 /// Each step changes the cluster file. Copy the file to all nodes before the next step, because nodes can connect to
 /// each other only if they are at most one step apart.
@@ -38,6 +39,10 @@ Example:
 pub struct Rotate {
     /// Cluster file
     file: PathBuf,
+
+    /// Replace the CA that clients trust instead, which is needed only after a leak
+    #[arg(long)]
+    ca: bool,
 
     #[command(subcommand)]
     step: Step,
@@ -90,54 +95,65 @@ pub fn protect_redirected_output() -> io::Result<()> {
 impl Rotate {
     pub fn run(self) -> CommandResult {
         let mut file = ClusterFile::load(&self.file)?;
-        let next = match self.step {
-            Step::List { json: true } => return print_json(&file),
-            Step::List { json: false } => return print(&file),
-            Step::Add => {
-                file.add_secret(rand::random())?;
-                Some(format!("promote {}", file.secrets().len()))
-            }
-            Step::Promote { number } => {
-                file.promote(index(&file, number)?)?;
-                Some("drop 2".to_owned())
-            }
-            Step::Drop { number } => {
-                file.drop_secret(index(&file, number)?)?;
-                None
-            }
-        };
+        let count = if self.ca { file.ca_count() } else { file.secrets().len() };
+        let index =
+            |number: usize| number.checked_sub(1).ok_or(RingError::Absent { number, count });
+        match (self.step, self.ca) {
+            (Step::List { json: true }, _) => return print_json(self.fingerprints(&file)?),
+            (Step::List { json: false }, _) => return print(self.fingerprints(&file)?),
+            (Step::Add, false) => file.add_secret(rand::random())?,
+            (Step::Add, true) => file.add_ca(rand::random())?,
+            (Step::Promote { number }, false) => file.promote(index(number)?)?,
+            (Step::Promote { number }, true) => file.promote_ca(index(number)?)?,
+            (Step::Drop { number }, false) => file.drop_secret(index(number)?)?,
+            (Step::Drop { number }, true) => file.drop_ca(index(number)?)?,
+        }
         file.save(&self.file)?;
-        print(&file)?;
-        let path = self.file.display();
-        let next = match next {
-            Some(step) => format!("Then run: kvs cluster rotate {path} {step}"),
-            None => "The dropped secret is then invalid.".to_owned(),
-        };
+        print(self.fingerprints(&file)?)?;
+        let (path, next) = (self.file.display(), self.next_step(count + 1));
         output::line(format_args!("Copy {path} to all nodes of the cluster. {next}"))
+    }
+
+    /// `added` is the number that a new entry gets.
+    fn next_step(&self, added: usize) -> String {
+        const DELIVER: &str = "Give all clients and edges the new output of `kvs ca`.";
+        let option = if self.ca { " --ca" } else { "" };
+        let run = format!("Then run: kvs cluster rotate {}{option}", self.file.display());
+        match (self.step, self.ca) {
+            (Step::Add, false) => format!("{run} promote {added}"),
+            (Step::Add, true) => format!("{DELIVER} {run} promote {added}"),
+            (Step::Promote { .. }, _) => format!("{run} drop 2"),
+            (_, false) => "The dropped secret is then invalid.".to_owned(),
+            (_, true) => format!("{DELIVER} Until then, they still trust the dropped CA."),
+        }
+    }
+
+    fn fingerprints(&self, file: &ClusterFile) -> Result<Vec<String>, Failure> {
+        if !self.ca {
+            return Ok(file.fingerprints());
+        }
+        let pem = ca::of_file(file)?;
+        Ok(pem.split_inclusive("-----END CERTIFICATE-----\n").map(ca_fingerprint).collect())
     }
 }
 
-fn index(file: &ClusterFile, number: usize) -> Result<usize, RingError> {
-    number.checked_sub(1).ok_or(RingError::Absent { number, count: file.secrets().len() })
-}
-
-/// The number and fingerprint of each secret, and whether nodes use it or only accept it.
-fn rows(file: &ClusterFile) -> impl Iterator<Item = (usize, String, bool)> + use<> {
-    let fingerprints = file.fingerprints().into_iter().enumerate();
+/// The number and fingerprint of each entry, and whether it is used or only accepted.
+fn rows(fingerprints: Vec<String>) -> impl Iterator<Item = (usize, String, bool)> {
+    let fingerprints = fingerprints.into_iter().enumerate();
     fingerprints.map(|(index, fingerprint)| (index + 1, fingerprint, index == 0))
 }
 
-fn print(file: &ClusterFile) -> CommandResult {
+fn print(fingerprints: Vec<String>) -> CommandResult {
     let mut table = Table::new(["NUMBER", "FINGERPRINT", "USE"]);
-    for (number, fingerprint, is_used) in rows(file) {
+    for (number, fingerprint, is_used) in rows(fingerprints) {
         let usage = if is_used { "used" } else { "accepted" };
         table.row([number.to_string(), fingerprint, usage.to_owned()]);
     }
     table.print()
 }
 
-fn print_json(file: &ClusterFile) -> CommandResult {
-    rows(file).try_for_each(|(number, fingerprint, used)| {
+fn print_json(fingerprints: Vec<String>) -> CommandResult {
+    rows(fingerprints).try_for_each(|(number, fingerprint, used)| {
         output::json(&json!({ "number": number, "fingerprint": fingerprint, "used": used }))
     })
 }

@@ -17,7 +17,7 @@ const URL: &str = "url";
 const TOKEN: &str = "token";
 const CA: &str = "ca.crt";
 
-/// A name with its address, which never changes while the name is saved.
+/// A name with its address, which never changes while the name is saved, except that it may get TLS.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct SavedStore {
     pub(crate) name: String,
@@ -87,10 +87,18 @@ impl SavedStore {
         Err(Failure::new(format!("{} is no longer saved as {}", self.url, self.name)))
     }
 
+    /// Whether these are the same addresses, as they are or with TLS.
+    pub(crate) fn may_move_to(&self, urls: &str) -> bool {
+        urls == self.url || urls == self.url.replace("http://", "https://")
+    }
+
     /// Fails if the name belongs to another address.
     pub(crate) fn check_address(&self) -> CommandResult {
-        let Some(other) = self.read(URL)?.filter(|url| *url != self.url) else { return Ok(()) };
-        let name = &self.name;
+        let saved = self.read(URL)?.map(|url| Self { url, ..self.clone() });
+        let Some(Self { name, url: other, .. }) = saved.filter(|it| !it.may_move_to(&self.url))
+        else {
+            return Ok(());
+        };
         Err(Failure::new(format!(
             "{name} is the name of {other}; choose another with --name, or run `kvs logout {name}` first"
         )))

@@ -12,7 +12,7 @@ use kvs_system::config::Environment;
 use kvs_system::text::escaped;
 use reqwest::Method;
 
-use super::options::{addresses, authorities, path, prefixes, print_invitation};
+use super::options::{authorities, path, prefixes, print_invitation, route};
 
 /// Create and list enrolment files, with which many devices can become edges.
 ///
@@ -70,7 +70,8 @@ struct Create {
     #[arg(long, value_name = "URL", value_delimiter = ',', required = true)]
     hub: Vec<String>,
 
-    /// PEM file with the CA certificates that verify the hub [default: --ca, or each device's system certificates]
+    /// PEM file with the CA certificates that verify the hub [default: --ca, the store's own CA for addresses with a
+    /// node's port, or each device's system certificates]
     #[arg(long, value_name = "FILE")]
     hub_ca: Option<PathBuf>,
 
@@ -102,9 +103,10 @@ impl Create {
         let grant = Grant { pull: prefixes(&self.pull), push: prefixes(&self.push), shared: false };
         grant.check_template().map_err(|error| Failure::usage(error.to_string()))?;
         let ca = authorities(self.hub_ca.as_deref(), &self.remote, environment)?;
-        let route = Route { hub: addresses(&self.hub)?, ca: Some(ca.unwrap_or_default()) };
-        let new = NewEnrolment { names: self.names, grant, route, uses: self.uses, ttl: self.ttl };
         let client = self.remote.client(environment).await?;
+        let Route { hub, ca } = route(&self.hub, ca, &client).await?;
+        let route = Route { hub, ca: Some(ca.unwrap_or_default()) };
+        let new = NewEnrolment { names: self.names, grant, route, uses: self.uses, ttl: self.ttl };
         let Issued { secret, revision, grant, route, .. } =
             client.call_route(Method::PUT, &path("enrolments", &self.name), &new).await?;
         let (name, enrolment) = (NAME_PLACEHOLDER.to_owned(), Some(secret));

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::Args;
+use kvs_cli::login::is_exposed;
 use kvs_cli::remote::Remote;
 use kvs_cli::{CommandResult, Failure, output};
 use kvs_client::{Client, Member};
@@ -12,7 +13,7 @@ use kvs_edge::invitation::{Grant, Invitation};
 use kvs_system::config::Environment;
 use reqwest::Method;
 
-use super::options::{addresses, authorities, path, prefixes, print_invitation};
+use super::options::{addresses, authorities, path, prefixes, print_invitation, route};
 
 /// Print an invitation that makes another store an edge of this one.
 ///
@@ -42,7 +43,8 @@ pub(super) struct Invite {
     #[arg(long, value_name = "URL", value_delimiter = ',')]
     hub: Vec<String>,
 
-    /// PEM file with the CA certificates that verify the hub [default: --ca, or the edge's system certificates]
+    /// PEM file with the CA certificates that verify the hub [default: --ca, the store's own CA for addresses with a
+    /// node's port, or the edge's system certificates]
     #[arg(long, value_name = "FILE")]
     hub_ca: Option<PathBuf>,
 
@@ -71,6 +73,10 @@ impl Invite {
     pub(super) async fn run(self, environment: &Environment) -> CommandResult {
         let mut invitation = self.draft(environment)?;
         let client = self.remote.client(environment).await?;
+        if !self.hub.is_empty() {
+            Route { hub: invitation.hub, ca: invitation.ca } =
+                route(&self.hub, invitation.ca.take(), &client).await?;
+        }
         let members =
             if invitation.hub.is_empty() { client.members().await?.members } else { Vec::new() };
         let is_unspecified =
@@ -81,13 +87,18 @@ impl Invite {
         if members.iter().any(is_unspecified) && !invitation.defers_prefixes {
             return Err(lacks_address());
         }
+        let is_open = |at: &Member| is_exposed(&format!("http://{}", at.address));
+        let own_ca = if members.iter().any(is_open) { client.ca().await? } else { None };
         let InvitedEdge { token, tls, issued } = client
             .call_route(Method::PUT, &path("edges", &self.name), &self.request(&invitation))
             .await?;
-        let (scheme, usable) =
-            (if tls { "https" } else { "http" }, members.iter().filter(|at| !is_unspecified(at)));
+        let (scheme, usable) = (
+            if tls || own_ca.is_some() { "https" } else { "http" },
+            members.iter().filter(|at| !is_unspecified(at)),
+        );
         invitation.hub.extend(usable.map(|at| format!("{scheme}://{}", at.address)));
         if !members.is_empty() && issued.route.hub.is_empty() {
+            invitation.ca = invitation.ca.or(own_ca);
             warn_of_missing_members(&client, &members).await;
         }
         invitation.token = self.edge_token_file.is_none().then_some(token);

@@ -3,14 +3,16 @@
 use std::path::Path;
 
 use kvs_cli::cluster::file::protect_redirected_output;
+use kvs_cli::login::is_exposed;
 use kvs_cli::remote::{Authorities, Remote};
 use kvs_cli::{CommandResult, Failure, output};
 use kvs_client::{Client, with_scheme};
+use kvs_edge::fleet::Route;
 use kvs_edge::invitation::Invitation;
 use kvs_system::config::Environment;
 use kvs_system::text;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use reqwest::Certificate;
+use reqwest::{Certificate, Url};
 
 pub(super) fn path(kind: &str, name: &str) -> String {
     format!("api/{kind}/{}", utf8_percent_encode(name, NON_ALPHANUMERIC))
@@ -23,6 +25,40 @@ pub(super) fn prefixes(given: &[String]) -> Vec<String> {
 pub(super) fn addresses(given: &[String]) -> Result<Vec<String>, Failure> {
     let urls = given.iter().map(|url| with_scheme(url).into_owned());
     urls.map(|url| Ok(Client::new(&url, None).map(|_| url)?)).collect()
+}
+
+/// The route for the addresses of `--hub`, and for the authorities that the user has chosen, if any.
+///
+/// An address with the port of a member leads to the node itself, so it gets the store's own CA, and TLS unless it asks for
+/// plain HTTP. Any other port is taken for that of a proxy, which has a certificate of its own.
+pub(super) async fn route(
+    given: &[String],
+    ca: Option<String>,
+    client: &Client,
+) -> Result<Route, Failure> {
+    let hub = addresses(given)?;
+    let with_tls = |(url, given): (&String, &String)| {
+        if url != given && is_exposed(url) {
+            url.replacen("http:", "https:", 1)
+        } else {
+            url.clone()
+        }
+    };
+    let secured: Vec<String> = hub.iter().zip(given).map(with_tls).collect();
+    if !secured.iter().any(|url| url.starts_with("https:")) {
+        return Ok(Route { hub, ca });
+    }
+    // The right to manage edges does not include that to list members, if the list is not public.
+    let members = client.members().await.map_or_default(|all| all.members);
+    let is_of_member = |url: &String| {
+        let port = Url::parse(url).ok().and_then(|url| url.port_or_known_default());
+        port.is_some_and(|port| members.iter().any(|at| at.address.ends_with(&format!(":{port}"))))
+    };
+    let own = if secured.iter().all(is_of_member) { client.ca().await? } else { None };
+    Ok(match own {
+        Some(own) => Route { hub: secured, ca: ca.or(Some(own)) },
+        None => Route { hub, ca },
+    })
 }
 
 /// Those of the file, or else those with which this command verifies the hub.

@@ -6,12 +6,12 @@ use clap::{ArgGroup, Args};
 use kvs_cli::output::{self, Table};
 use kvs_cli::remote::{Authorities, Remote};
 use kvs_cli::{CommandResult, Failure, format};
-use kvs_edge::fleet::{EdgeUpdate, Route, UpdatedEdge, UpdatedEdges};
+use kvs_edge::fleet::{EdgeUpdate, UpdatedEdge, UpdatedEdges};
 use kvs_system::config::Environment;
 use kvs_system::text::escaped;
 use reqwest::Method;
 
-use super::options::{addresses, prefixes, read_ca};
+use super::options::{prefixes, read_ca, route};
 
 /// Change the prefixes, hub addresses or CA certificates of all edges that match a pattern.
 ///
@@ -44,7 +44,8 @@ pub(super) struct Update {
     #[arg(long, value_name = "URL", value_delimiter = ',', group = "change")]
     hub: Vec<String>,
 
-    /// PEM file with the CA certificates that verify the hub, replacing the current ones
+    /// PEM file with the CA certificates that verify the hub, replacing the current ones; edges that follow the members'
+    /// addresses then use TLS [default: the store's own CA if --hub has a node's port, or the current ones]
     #[arg(long, value_name = "FILE", group = "change")]
     hub_ca: Option<PathBuf>,
 
@@ -63,18 +64,15 @@ pub(super) struct Update {
 impl Update {
     pub(super) async fn run(self, environment: &Environment) -> CommandResult {
         let ca = self.hub_ca.as_deref().map(Authorities::File).map(read_ca).transpose()?;
+        let client = self.remote.client(environment).await?;
         let update = EdgeUpdate {
             pattern: self.pattern,
             add_pull: prefixes(&self.add_pull),
             add_push: prefixes(&self.add_push),
             remove: prefixes(&self.remove),
-            route: Route {
-                hub: addresses(&self.hub)?,
-                ca: ca.or(self.system_ca.then(String::new)),
-            },
+            route: route(&self.hub, ca.or(self.system_ca.then(String::new)), &client).await?,
             dry_run: self.dry_run,
         };
-        let client = self.remote.client(environment).await?;
         let UpdatedEdges { items } = client.call_route(Method::POST, "api/edges", &update).await?;
         if items.is_empty() {
             let pattern = escaped(&update.pattern);

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use kvs_core::NodeId;
 
-use crate::database::edges::terms::Terms;
+use crate::database::edges::terms::{Terms, authority_id};
 use crate::node::Node;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -33,6 +33,8 @@ impl MemberAddresses {
         if !terms.route.hub.is_empty() {
             return None;
         }
+        let has_ca = terms.route.authority.as_ref().is_some_and(|id| *id != authority_id(""));
+        let present = &if has_ca { with_tls(present) } else { present.to_vec() };
         let parsed: Vec<_> = present.iter().map(|url| parse(url)).collect::<Option<_>>()?;
         let (scheme, _) = parsed.iter().find(|(_, at)| self.reachable.contains(at))?;
         let url = |member: &SocketAddr| match parsed.iter().position(|(_, at)| at == member) {
@@ -49,7 +51,7 @@ impl MemberAddresses {
         // Another order would start a new mirror.
         let is_same =
             wanted.len() == present.len() && wanted.iter().all(|url| present.contains(url));
-        Some(if is_same { present.to_vec() } else { wanted })
+        Some(if is_same { present.clone() } else { wanted })
     }
 
     /// The addresses whose change an edge must ask about. `present` is empty if they are unknown. Unless they show what the
@@ -80,6 +82,15 @@ impl MemberAddresses {
             && !self.reachable.is_empty()
             && present.iter().all(|url| parse(url).is_some())
     }
+}
+
+/// An edge that is given a CA is meant to use it. Like any new route, it tries these addresses before it keeps them.
+fn with_tls(urls: &[String]) -> Vec<String> {
+    let secure = |url: &String| match parse(url) {
+        Some(("http", at)) if !at.ip().is_loopback() => format!("https://{at}"),
+        _ => url.clone(),
+    };
+    urls.iter().map(secure).collect()
 }
 
 fn parse(url: &str) -> Option<(&str, SocketAddr)> {
@@ -193,6 +204,20 @@ mod tests {
             let watched =
                 |reachable| members(reachable, false).watched_by(&Terms::default(), &urls(present));
             assert_eq!(watched("1") != watched("1 2"), is_concerned, "{present}");
+        }
+    }
+
+    #[test]
+    fn an_edge_that_is_given_a_ca_follows_the_members_with_tls() {
+        let plain: Vec<_> = urls("1 2").iter().map(|url| url.replace("https", "http")).collect();
+        for (ca, wanted) in [(None, &plain), (Some(""), &plain), (Some("a CA"), &urls("1 2"))] {
+            let mut terms = Terms::default();
+            terms.route.authority = ca.map(authority_id);
+            assert_eq!(
+                members("1", true).for_edge(&terms, &plain).as_ref(),
+                Some(wanted),
+                "{ca:?}"
+            );
         }
     }
 

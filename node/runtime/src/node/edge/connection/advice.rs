@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use kvs_client::ClientError;
 use kvs_client::transport::{CertificateFault, TlsFault};
+use kvs_client::{ClientError, ErrorCode};
 use kvs_core::causes::with_root_cause;
 use kvs_edge::invitation::Invitation;
 use kvs_edge::mirror::Fault;
@@ -24,6 +24,13 @@ impl Adviser {
     pub(super) fn fault(&self, error: &ClientError) -> Fault {
         Fault::Unavailable(match error.tls_fault() {
             Some(fault) => format!("{error}; {}", self.remedy(&fault)),
+            None if error.code() == Some(ErrorCode::TlsRequired) => {
+                let what = "its address with https://";
+                let remedy = self.change(what, self.url_file.as_deref(), "--hub");
+                format!(
+                    "the hub refuses plain HTTP; {remedy}, or set `allow_plain_http` at the hub"
+                )
+            }
             None if error.proxy().is_some() => format!(
                 "{}; check that proxy, which the edge uses unless NO_PROXY names the hub",
                 with_root_cause(error)
