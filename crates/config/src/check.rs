@@ -1,9 +1,9 @@
 //! Rules that types cannot express: about the format of texts, and between settings.
 
-use std::{fmt::Display, path::PathBuf, str::FromStr};
+use std::{fmt::Display, net::IpAddr, path::PathBuf, str::FromStr};
 
 use crate::{
-    address::{Network, Seed},
+    address::{AdvertiseAddress, Network, Seed},
     backup::{BackupSchedule, BackupTarget, check_credentials_url, check_endpoint},
     error::{Problem, Reason},
     issuer::check_address,
@@ -43,6 +43,7 @@ pub(crate) fn refusals(effective: &Effective) -> impl Iterator<Item = Problem> {
         ("site", site(settings)),
         ("links", malformed("link", &settings.links, check_link).or_else(|| links(settings))),
         ("trusted_proxies", malformed("network", &settings.trusted_proxies, Network::from_str)),
+        ("certificate_names", malformed("host", &settings.certificate_names, check_host)),
         ("oidc", oidc(settings)),
         ("kubernetes.audience", kubernetes_audience(settings)),
         ("kubernetes.issuer", kubernetes_issuer(settings)),
@@ -64,7 +65,6 @@ pub(crate) fn refusals(effective: &Effective) -> impl Iterator<Item = Problem> {
         backup_key(settings),
         peer_tls(settings),
         tls(settings),
-        client_ca(settings),
         client_crl(settings),
     ];
     broken.into_iter().filter_map(|(path, reason)| Some(effective.problem(path, reason?)))
@@ -99,6 +99,14 @@ fn store_name(settings: &Settings) -> Option<Reason> {
     let wanted = "of up to 63 letters, digits, `.`, `-` and `_` that begins with a letter or digit";
     let shown = name.escape_debug().to_string();
     (!is_valid).then(|| Reason::not_a("name", &shown, Some(wanted.to_owned())))
+}
+
+/// A certificate has neither ports nor the brackets of IPv6 addresses.
+fn check_host(text: &str) -> Result<(), &'static str> {
+    let is_name = |host: AdvertiseAddress| host.name() == Some(text) && text.is_ascii();
+    let is_valid = text.parse::<IpAddr>().is_ok() || text.parse().is_ok_and(is_name);
+    is_valid
+        .ok_or("write a name or an address without a port, such as kvs.example.org or 192.0.2.1")
 }
 
 fn data_dir(settings: &Settings) -> Option<Reason> {
@@ -239,13 +247,6 @@ fn tls(settings: &Settings) -> (&'static str, Option<Reason>) {
     )
 }
 
-fn client_ca(settings: &Settings) -> (&'static str, Option<Reason>) {
-    let tls = &settings.tls;
-    let why = "clients can send certificates only with TLS, which needs cert_file and key_file";
-    let needs = needs(tls.client_ca_file.as_ref(), tls.cert_file.is_some(), why);
-    ("tls.client_ca_file", needs)
-}
-
 fn client_crl(settings: &Settings) -> (&'static str, Option<Reason>) {
     let tls = &settings.tls;
     let why = "without client_ca_file, client certificates are not accepted";
@@ -316,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn client_certificates_need_tls_and_revocation_lists_need_authorities() {
+    fn revocation_lists_need_authorities() {
         let mut effective = Effective::default();
         let check = |effective: &Effective, wanted: &str| {
             let refusal: Vec<_> = refusals(effective).map(|problem| problem.to_string()).collect();
@@ -324,12 +325,6 @@ mod tests {
             assert_eq!(refusal.is_empty(), wanted.is_empty(), "{refusal:?}");
         };
         effective.settings.tls.client_ca_file = Some("ca.pem".into());
-        check(
-            &effective,
-            "tls.client_ca_file: ca.pem is refused: clients can send certificates only",
-        );
-        effective.settings.tls.cert_file = Some("a.pem".into());
-        effective.settings.tls.key_file = Some("b.pem".into());
         check(&effective, "");
         effective.settings.tls.client_crl_file = Some("crl.pem".into());
         check(&effective, "");

@@ -46,7 +46,7 @@ pub use crate::{
     schedule::{Schedule, ScheduleError},
     settings::{BASIC_SETTINGS, BackupS3, Kubernetes, Limits, PeerTls, Settings, Tls},
     site::{LinkAddressError, check_link},
-    source::Origin,
+    source::{Origin, is_setting_variable},
 };
 
 /// The configuration file in a pod of the operator. The operator starts the node with it, and commands in the pod find the

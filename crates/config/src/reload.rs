@@ -4,6 +4,7 @@ use crate::settings::{FIELDS, Settings};
 
 const RELOADABLE: &[&str] = &[
     "log_level",
+    "allow_plain_http",
     "rate_limit",
     "rate_limit_window",
     "failed_login_limit",

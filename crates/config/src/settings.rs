@@ -137,6 +137,17 @@ settings! {
         idle_timeout: Duration = Duration::seconds(620),
             between(Duration::seconds(1), Duration::hours(24));
 
+        /// Accepts plain HTTP from other machines, for a proxy or a service mesh that encrypts the traffic. Otherwise
+        /// they need TLS, except for health checks and metrics without a token. Plain HTTP on loopback always works.
+        /// Default: false, but true on a node that served plain HTTP to other machines before release 0.6. Reloaded
+        /// without a restart.
+        allow_plain_http: Option<bool> = None;
+
+        /// Further addresses and host names for the certificate from the store's own CA, such as the address of a load
+        /// balancer or the public address behind NAT. It always has the node's own, and the host name that the client
+        /// asks for.
+        certificate_names: Vec<String> = Vec::new();
+
         /// Origins of web pages that can call this node from a browser, such as `https://app.example.org`, or
         /// `*` for all. Default: none. Pages of other origins can neither read responses nor write without a
         /// token.
@@ -419,9 +430,10 @@ settings! {
             metadata_endpoint: Option<String> = None;
         }
 
-        /// TLS for clients, with a certificate and its key. All files are reloaded when they change.
+        /// Certificates of yours for TLS with clients. All files are reloaded when they change.
         tls: Tls {
-            /// Certificate chain in PEM, beginning with the certificate of the node.
+            /// Certificate chain in PEM, beginning with the certificate of the node. Default: a certificate from the
+            /// store's own CA, which `kvs ca` prints.
             cert_file: Option<PathBuf> = None;
 
             /// Private key of that certificate in PEM.

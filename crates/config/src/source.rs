@@ -13,6 +13,7 @@ use crate::{
     value::Raw,
 };
 
+pub use self::pairs::is_setting_variable;
 pub(crate) use self::{
     file::assignments as from_file,
     pairs::{from_environment, from_flags},
@@ -49,7 +50,7 @@ impl fmt::Display for Origin {
 impl Origin {
     /// Whether the setting is spelt correctly for this source. Variables must be in upper case.
     fn spells(&self, path: &str) -> bool {
-        !matches!(self, Self::Environment(name) if *name != variable(path))
+        !matches!(self, Self::Environment(name) if *name != variable(path) && name != pairs::PLAIN_HTTP)
     }
 
     /// The name of a setting in a source of this kind.

@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
+use kvs_client::ClusterFile;
+use kvs_client::transport::Trust;
 use kvs_config::POD_FILE;
 use kvs_system::config::{self, DEFAULT_FILE, Environment, PACKAGED_FILE};
 use kvs_system::daemon::{InstanceLock, InstanceName, InstanceRecord, Registry, State};
@@ -38,8 +40,7 @@ impl LocalNode {
     fn of_file(file: &Path, environment: Environment) -> Result<Self, Failure> {
         let sources = sources(Some(file), environment, Vec::new())?;
         let (settings, config) = (sources.load()?.settings, sources.file.unwrap_or_default());
-        let scheme = if settings.tls.cert_file.is_some() { "https" } else { "http" };
-        let url = local_url(scheme, SocketAddr::new(settings.bind_address, settings.port));
+        let url = local_url(&settings, SocketAddr::new(settings.bind_address, settings.port));
         Ok(Self {
             name: config.to_string_lossy().into_owned(),
             config,
@@ -68,6 +69,16 @@ impl LocalNode {
     pub(crate) fn open_socket(&self) -> Option<PathBuf> {
         let socket = self.data_dir.join(SOCKET);
         UnixStream::connect(&socket).is_ok().then_some(socket)
+    }
+
+    /// The store's own CA, for a node that does not listen on loopback. `None` if this user cannot read its cluster file.
+    pub(crate) fn own_ca(&self, environment: &Environment) -> Option<Trust> {
+        let sources = sources(Some(&self.config), environment.clone(), Vec::new()).ok()?;
+        let named = sources.load().ok()?.settings.cluster_file;
+        let own = [config::CLUSTER_FILE, config::STANDALONE_CLUSTER_FILE];
+        let mut paths = named.into_iter().chain(own.map(|name| self.data_dir.join(name)));
+        let file = paths.find_map(|path| ClusterFile::load(&path).ok())?;
+        Trust::from_pem(&file.ca_pem().ok()?).ok()
     }
 
     /// The admin socket, as `--server` takes it.

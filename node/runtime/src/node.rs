@@ -8,6 +8,7 @@ pub mod expiry;
 mod file_checks;
 pub mod loaded;
 mod misdated;
+pub mod plain_http;
 pub mod problems;
 mod receipts;
 mod roll_calls;
@@ -60,6 +61,7 @@ pub struct Node {
     pub(crate) rate_limiter: RateLimiter,
     pub denials: DenialCounts,
     pub loaded: loaded::LoadedFiles,
+    pub plain_http: plain_http::PlainHttp,
     probes: problems::Probes,
 }
 

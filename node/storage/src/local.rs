@@ -180,6 +180,15 @@ pub fn limits_audit(store: &dyn Read) -> Result<bool, StoreError> {
     Ok(store.get(Column::Local, local::LIMITS_AUDIT)?.is_some())
 }
 
+/// Whether other machines need TLS unless the settings say otherwise. Releases before 0.6 served them plain HTTP.
+pub fn requires_tls(store: &dyn Read) -> Result<bool, StoreError> {
+    Ok(store.get(Column::Local, local::REQUIRES_TLS)?.is_some())
+}
+
+pub fn require_tls(store: &dyn Store) -> Result<(), StoreError> {
+    store.write(&Batch::local(local::REQUIRES_TLS, &[1]), Flush::Synced)
+}
+
 pub fn read_only_row(read_only: bool) -> OwnedRow {
     let mode = if read_only { READ_ONLY } else { READ_WRITE };
     (local::MODE.to_vec(), mode.to_vec())
@@ -243,6 +252,7 @@ fn read_or_create(store: &dyn Store, now: UnixMillis) -> Result<LocalState, Stor
     // A reset deletes the format, but keeps the clock.
     if floor == Timestamp::MIN && store.get(Column::Local, local::FORMAT)?.is_none() {
         batch.put(Column::Local, local::LIMITS_AUDIT, &[1]);
+        batch.put(Column::Local, local::REQUIRES_TLS, &[1]);
     }
     let identity = read_or_create_identity(store, now, &mut batch)?;
     let clock_floor = clean.as_ref().map_or(floor, |clean| Timestamp::from_bits(clean.clock));

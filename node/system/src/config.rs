@@ -24,8 +24,9 @@ pub const PACKAGED_FILE: &str = "/etc/kvs/kvs.yaml";
 /// The name of the cluster file in a data directory, used unless `cluster_file` is set.
 pub const CLUSTER_FILE: &str = "cluster.kvs";
 
-/// The prefix of variables that are settings.
-const SETTING_PREFIX: &str = "KVS__";
+/// The cluster file that a standalone node creates in its data directory. Its name is from the first release: the
+/// secrets in it protect the keys that sign tokens. It has no accounts, which are records in the store.
+pub const STANDALONE_CLUSTER_FILE: &str = "accounts.kvs";
 
 /// The environment variables that KVS uses.
 #[derive(Clone, Debug, Default)]
@@ -55,7 +56,7 @@ pub struct Environment {
     pub journal: Option<String>,
     /// The bytes that the process may use. Defaults are fitted to it.
     pub memory_limit: Option<u64>,
-    /// Variables that begin with `KVS__`.
+    /// The variables that are settings.
     variables: Vec<(String, String)>,
 }
 
@@ -96,7 +97,7 @@ impl Environment {
             variables: std::env::vars_os()
                 // The first line of an environment file may begin with a byte order mark.
                 .map(|(name, value)| (text(name).replace('\u{feff}', ""), text(value)))
-                .filter(|(name, _)| name.starts_with(SETTING_PREFIX))
+                .filter(|(name, _)| kvs_config::is_setting_variable(name))
                 .collect(),
         }
     }
@@ -325,7 +326,8 @@ fn read_if_there(path: &Path) -> Result<Option<String>, LoadError> {
     }
 }
 
-fn host_name() -> String {
+/// The name of this machine.
+pub fn host_name() -> String {
     rustix::system::uname().nodename().to_string_lossy().into_owned()
 }
 

@@ -75,13 +75,15 @@ pub fn bound_for(bind_address: IpAddr, advertised: Option<IpAddr>) -> IpAddr {
     }
 }
 
-/// The URL with which programs on this machine reach an address.
-pub fn local_url(scheme: &str, address: SocketAddr) -> String {
+/// The URL with which programs on this machine reach a node that listens on this address.
+pub fn local_url(settings: &Settings, address: SocketAddr) -> String {
     let ip = match address.ip() {
         IpAddr::V4(ip) if ip.is_unspecified() => IpAddr::V4(Ipv4Addr::LOCALHOST),
         IpAddr::V6(ip) if ip.is_unspecified() => IpAddr::V6(Ipv6Addr::LOCALHOST),
         ip => ip,
     };
+    let scheme =
+        if ip.is_loopback() && settings.tls.cert_file.is_none() { "http" } else { "https" };
     format!("{scheme}://{}", SocketAddr::new(ip, address.port()))
 }
 
@@ -228,10 +230,10 @@ mod tests {
 
     #[test]
     fn the_url_of_all_interfaces_is_one_that_can_be_called() {
-        let url = |address: &str| local_url("http", address.parse().unwrap());
+        let url = |address: &str| local_url(&Settings::default(), address.parse().unwrap());
         assert_eq!(url("0.0.0.0:81"), "http://127.0.0.1:81");
         assert_eq!(url("[::]:81"), "http://[::1]:81");
-        assert_eq!(url("10.0.0.7:81"), "http://10.0.0.7:81");
+        assert_eq!(url("10.0.0.7:81"), "https://10.0.0.7:81");
     }
 
     #[test]

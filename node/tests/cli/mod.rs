@@ -34,6 +34,7 @@ mod routes;
 mod run;
 mod secret;
 mod starts;
+mod store_ca;
 mod stores;
 mod texts;
 mod tls;

@@ -1,7 +1,7 @@
 //! Which certificates commands and nodes accept, and what they say about the others.
 
-use std::io::Read as _;
-use std::net::TcpStream;
+use std::io::{Read as _, Write as _};
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 
 use kvs_client::transport::Trust;
@@ -98,13 +98,29 @@ fn the_name_period_and_usage_of_a_self_signed_certificate_are_checked() {
     }
 }
 
+/// The address of a server that answers everything with these bytes.
+fn answering(answer: &'static [u8]) -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            let _sent = stream.read(&mut [0]).and_then(|_| stream.write_all(answer));
+            // Closing it with unread data would reset the connection before the client has the answer.
+            let _ended = stream.read_to_end(&mut Vec::new());
+        }
+    });
+    address
+}
+
 #[test]
 fn an_unknown_authority_and_a_wrong_scheme_are_named() {
     let (machine, url) = secured(|own| own.is_ca = IsCa::NoCa);
     assert_has(&error(&machine, &url, []), ["not signed by a trusted authority", "--ca"]);
-    assert_has(&error(&machine, &url.replace("https", "http"), []), ["may use TLS", "https://"]);
-    let plain = machine.start("plain").replace("http", "https");
-    assert_has(&error(&machine, &plain, []), ["does not use TLS", "with http://"]);
+    // Nodes serve both schemes, but proxies do not.
+    let only_tls = format!("http://{}", answering(b"\x15\x03\x03\x00\x02\x02\x32"));
+    assert_has(&error(&machine, &only_tls, []), ["may use TLS", "https://"]);
+    let only_plain = format!("https://{}", answering(b"HTTP/1.1 400 Bad Request\r\n\r\n"));
+    assert_has(&error(&machine, &only_plain, []), ["does not use TLS", "with http://"]);
     let watch = machine.kvs(["watch", "--server", &url]).assert().code(3);
     one_line(&watch, ["not signed by a trusted authority", "--ca"]);
 }

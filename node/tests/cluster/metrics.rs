@@ -12,7 +12,7 @@ use crate::support::{TwoSites, wait};
 const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/api/src/http/routes/node/metrics");
 /// The parts of the page, with the prefixes of their metrics after `kvs_`. The first match counts.
 const PARTS: [(&str, &str); 8] = [
-    ("requests", "request denials rate_limit response streams blocking"),
+    ("requests", "request denials plain_http rate_limit response streams blocking"),
     ("storage", "commit collected write digest store quota disk"),
     ("replication", "held horizon superseded conflicts comparison repaired bootstrap"),
     ("cluster", "peer gossip life members clock kept twin"),

@@ -94,9 +94,9 @@ impl Home {
         Self { address, ..self.clone() }
     }
 
-    /// Runs in a namespace of a [`super::Network`].
+    /// Runs in a namespace of a [`super::Network`]. The test is another machine to it, and uses plain HTTP.
     pub(crate) fn in_namespace(&self, namespace: &str) -> Self {
-        self.with_launcher(&["ip", "netns", "exec", namespace])
+        self.with_launcher(&["ip", "netns", "exec", namespace, "env", "KVS_ALLOW_PLAIN_HTTP=true"])
     }
 
     pub(crate) fn with_launcher(&self, launcher: &[&str]) -> Self {

@@ -12,9 +12,9 @@ use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use super::{signal, wait};
 
 /// Precedes the address in what a node prints when it is ready.
-const READY: &str = " is ready at http://";
+const READY: &str = " is ready at ";
 /// The same for a node that has needed more than ten seconds, and so is not ready yet.
-const UP: &str = " is up at http://";
+const UP: &str = " is up at ";
 
 /// A running node; killed when dropped. If the test fails, its log is printed.
 #[derive(Debug)]
@@ -49,7 +49,8 @@ impl Process {
             assert_eq!(self.child.try_wait().unwrap(), None, "the node did not start");
             let log = self.log();
             let (_, rest) = log.split_once(READY).or_else(|| log.split_once(UP))?;
-            Some(rest.split([',', '\n']).next()?.parse().unwrap())
+            let (_scheme, address) = rest.split([',', '\n']).next()?.split_once("://")?;
+            Some(address.parse().unwrap())
         };
         self.address = wait::until("the node is up", printed).await;
         if !self.log().contains(READY) {

@@ -127,7 +127,7 @@ mod tests {
     use super::*;
     use crate::peer::{Authority, algorithms};
 
-    const NOW: Duration = Duration::from_secs(1_800_000_000);
+    const NOW: Duration = Duration::from_hours(500_000);
     const YEAR: Duration = Duration::from_hours(365 * 24);
 
     fn file() -> ClusterFile {

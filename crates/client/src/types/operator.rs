@@ -81,9 +81,6 @@ pub struct Duties {
     /// Milliseconds since the node started, by its monotonic clock. Nodes before 0.3 do not report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uptime: Option<u64>,
-    /// The store's CA for clients in PEM, even if the node presents another certificate. Nodes before 0.6 have none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub authority: Option<String>,
 }
 
 /// An API request that the operator makes with all rights.

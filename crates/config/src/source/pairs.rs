@@ -3,12 +3,21 @@
 use super::{Assignment, Origin, PREFIX, flag, problem, resolve};
 use crate::{error::Problem, value::Raw};
 
-/// Ignores variables that do not begin with `KVS__`.
+/// A second name of `KVS__ALLOW_PLAIN_HTTP`. Release 0.5 ignores it, whereas an unknown setting keeps it from starting. One
+/// template of pods, or one unit of systemd, can therefore serve both releases.
+pub(super) const PLAIN_HTTP: &str = "KVS_ALLOW_PLAIN_HTTP";
+
+/// Whether an environment variable with this name is meant as a setting.
+pub fn is_setting_variable(name: &str) -> bool {
+    name.starts_with(PREFIX) || name == PLAIN_HTTP
+}
+
+/// Ignores variables that are not meant as settings.
 pub(crate) fn from_environment(
     variables: impl Iterator<Item = (String, String)>,
     problems: &mut Vec<Problem>,
 ) -> Vec<Assignment> {
-    let ours = variables.filter(|(name, _)| name.starts_with(PREFIX));
+    let ours = variables.filter(|(name, _)| is_setting_variable(name));
     let named = ours.map(|(name, text)| (path_of_variable(&name), Origin::Environment(name), text));
     collect(named, problems)
 }
@@ -28,7 +37,7 @@ pub(crate) fn from_flags(
 
 /// `KVS__TLS__CERT_FILE` is `tls.cert_file`.
 fn path_of_variable(name: &str) -> String {
-    name[PREFIX.len()..].to_lowercase().replace("__", ".")
+    name.strip_prefix(PREFIX).unwrap_or("allow_plain_http").to_lowercase().replace("__", ".")
 }
 
 fn collect(

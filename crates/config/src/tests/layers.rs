@@ -172,6 +172,15 @@ fn the_live_file_counts_more_than_the_other_and_less_than_a_variable() {
 }
 
 #[test]
+fn plain_http_has_a_variable_that_the_last_release_ignores() {
+    for name in ["KVS_ALLOW_PLAIN_HTTP", "KVS__ALLOW_PLAIN_HTTP"] {
+        let effective = with_live("allow_plain_http: false", "", &[(name, "true")]).unwrap();
+        assert_eq!(effective.settings.allow_plain_http, Some(true));
+        assert_eq!(effective.origin("allow_plain_http").to_string(), name);
+    }
+}
+
+#[test]
 fn what_needs_a_restart_is_refused_in_the_live_file_by_name() {
     for line in ["port: 1", "tls:\n  cert_file: a.pem", "revisions: 7"] {
         let refusal =
@@ -181,7 +190,8 @@ fn what_needs_a_restart_is_refused_in_the_live_file_by_name() {
             "{refusal}"
         );
         assert!(
-            refusal.contains("log_level, rate_limit,") && refusal.contains("fenced"),
+            refusal.contains("log_level, allow_plain_http, rate_limit,")
+                && refusal.contains("fenced"),
             "{refusal}"
         );
     }

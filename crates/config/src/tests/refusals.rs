@@ -235,6 +235,14 @@ fn an_api_server_is_asked_over_tls_or_on_this_machine() {
 }
 
 #[test]
+fn a_certificate_has_hosts_without_ports() {
+    assert!(from_file("certificate_names: [kvs.example.org, db, 192.0.2.1, 'fd00::1']").is_ok());
+    for wrong in ["db:8080", "https://db", "[fd00::1]", "10.0.1", "bücher", ""] {
+        assert!(from_file(&format!("certificate_names: ['{wrong}']")).is_err(), "{wrong}");
+    }
+}
+
+#[test]
 fn a_proxy_is_an_address_or_a_network() {
     assert!(from_file("trusted_proxies: [10.0.0.0/8, 192.0.2.1, '::1', 'fd00::/8']").is_ok());
     check(

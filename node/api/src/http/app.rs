@@ -62,6 +62,8 @@ pub struct App {
     pub(crate) transport: Transport,
     /// Whether the connection comes from a trusted proxy.
     behind_proxy: bool,
+    /// The other machine from which the connection comes, if it has no TLS.
+    pub(crate) plain_from: Option<IpAddr>,
     pub(crate) certificate: Option<Arc<Certificate>>,
 }
 
@@ -75,7 +77,7 @@ impl App {
     /// For owners of the state that must not keep the node alive.
     pub(crate) fn with_state(node: Arc<Node>, shared: Arc<SharedState>) -> Self {
         let transport = Transport::Network(ClientAddress::default());
-        Self { node, shared, transport, behind_proxy: false, certificate: None }
+        Self { node, shared, transport, behind_proxy: false, plain_from: None, certificate: None }
     }
 
     /// Sets the address that the server listens on.
@@ -90,6 +92,12 @@ impl App {
     pub fn for_connection(self, address: IpAddr) -> Self {
         let behind_proxy = self.shared.trusted_proxies.iter().any(|proxy| proxy.has(address));
         Self { transport: Transport::Network(address.into()), behind_proxy, ..self }
+    }
+
+    /// The API for a connection without TLS from `address`, which is another machine.
+    #[must_use]
+    pub fn in_plain_http_from(self, address: IpAddr) -> Self {
+        Self { plain_from: Some(address), ..self }
     }
 
     /// The API for a client with this certificate.

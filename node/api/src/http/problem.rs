@@ -89,6 +89,13 @@ pub enum Problem {
          that may change values"
     )]
     CrossOrigin,
+    #[error(
+        "this node accepts requests from other machines only with TLS: begin its address with https://, and trust \
+         {authority}; if a proxy or a mesh encrypts the traffic, set `allow_plain_http: true` on the node"
+    )]
+    TlsRequired { authority: &'static str },
+    #[error("this node does not use a CA of the store: it {0}")]
+    NoCa(&'static str),
     #[error("header kvs-session: {0}")]
     Session(#[from] InvalidSession),
     #[error(transparent)]
@@ -244,13 +251,14 @@ impl Problem {
             Self::NoArchive(_) => C::ArchiveAbsent,
             Self::Backup(BeginError::Busy(_)) => C::BackupRunning,
             Self::Backup(BeginError::NotCaughtUp) => C::Syncing,
-            Self::Backup(BeginError::NotOnDisk) => C::SwitchedOff,
+            Self::Backup(BeginError::NotOnDisk) | Self::NoCa(_) => C::SwitchedOff,
             Self::BackupStorage(_) => C::BackupPlace,
             Self::NoRoute => C::NoRoute,
             Self::Method(_) => C::MethodNotAllowed,
             Self::WeakTag => C::ConditionFailed,
             Self::IssuerUnreachable(_) | Self::SignInFailed(_) => C::IssuerUnreachable,
             Self::CrossOrigin => C::ForeignPage,
+            Self::TlsRequired { .. } => C::TlsRequired,
             Self::Session(_) => C::SessionInvalid,
             Self::Behind(_) => C::SessionBehind,
             Self::TooManyStreams { .. } => C::TooManyStreams,
@@ -298,7 +306,10 @@ impl Problem {
         }
         let mut response = response_with(&self.view(Some(request_id)));
         let headers = response.headers_mut();
-        if self.status() == StatusCode::SERVICE_UNAVAILABLE {
+        // A lack of TLS has this status only because subscribers then keep their values. Waiting does not mend it.
+        if self.status() == StatusCode::SERVICE_UNAVAILABLE
+            && !matches!(self, Self::TlsRequired { .. })
+        {
             headers.insert(RETRY_AFTER, HeaderValue::from_static("1"));
         }
         if let Self::Operation(Error::TooManyRequests(too_many)) = self {

@@ -73,6 +73,8 @@ async fn handle(app: App, head: Parts, body: &mut Body, exchange: &mut Exchange)
     let Exchange { audit, session, .. } = exchange;
     // The route decides which of the following checks apply.
     let request = RoutedRequest::find_route(&app, &head, audit)?;
+    // A token that has crossed the network unencrypted is not even looked at.
+    request.check_encryption(app.plain_from)?;
     // Headers are limited before sessions and tokens in them are decoded.
     request.check_header_size()?;
     // The session may name changes of accounts, which authentication has to wait for.

@@ -28,6 +28,8 @@ pub struct Route {
     pub(crate) stores_body: bool,
     /// Whether the route of a prefix does not exist for the root.
     pub(crate) refuses_root: bool,
+    /// Whether other machines may call it over plain HTTP if they send no token, as probes and scrapers do.
+    pub(crate) allows_plain_http: bool,
     /// Adds the summary, parameters, bodies and responses to the OpenAPI document.
     pub(crate) describe: fn(Description) -> Description,
 }
@@ -151,6 +153,7 @@ impl Route {
             body: BodyRule::Ignored,
             stores_body: false,
             refuses_root: false,
+            allows_plain_http: false,
             describe: std::convert::identity,
         }
     }
@@ -172,6 +175,11 @@ impl Route {
 
     pub(crate) const fn without_root(mut self) -> Self {
         self.refuses_root = true;
+        self
+    }
+
+    pub(crate) const fn also_plain_http(mut self) -> Self {
+        self.allows_plain_http = true;
         self
     }
 

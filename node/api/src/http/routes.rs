@@ -20,7 +20,7 @@ use self::cluster::{admin, site};
 use self::history::{conflicts, erasure, recent, retention, rollback};
 use self::keys::listing::{self, tree};
 use self::keys::{batch, export, import, kv, metadata, schemas, transfer, usage};
-use self::node::{audit, backups, health, metrics};
+use self::node::{audit, backups, ca, health, metrics};
 use self::pages::{console, docs};
 use super::{Access, BodyRule, Endpoint, Route, Switch, openapi};
 
@@ -254,13 +254,20 @@ pub static ROUTES: &[Route] = &[
     .describe(consul::describe::services),
     Route::get("livez", "/livez", Endpoint::Plain(&health::live))
         .access(Access::Public)
+        .also_plain_http()
         .describe(health::describe_live),
     Route::get("readyz", "/readyz", Endpoint::Plain(&health::ready))
         .access(Access::Public)
+        .also_plain_http()
         .describe(health::describe_ready),
     Route::get("health", "/health", Endpoint::Plain(&health::state))
         .access(Access::PublicInPart)
+        .also_plain_http()
         .describe(health::describe_state),
+    Route::get("ca", "/ca.crt", Endpoint::Plain(&ca::read))
+        .access(Access::Public)
+        .also_plain_http()
+        .describe(ca::describe),
     Route::get("members", "/members/", Endpoint::Plain(&cluster::members))
         .access(Access::PublicIf(Switch::Members))
         .describe(cluster::describe_members),
@@ -494,6 +501,7 @@ pub static ROUTES: &[Route] = &[
     .describe(audit::describe_acknowledge),
     Route::get("metrics", "/metrics", Endpoint::Plain(&metrics::serve))
         .access(Access::PublicIf(Switch::Metrics))
+        .also_plain_http()
         .describe(metrics::describe),
     Route::get("openapi", "/openapi.json", Endpoint::Plain(&openapi::serve))
         .access(Access::Public)

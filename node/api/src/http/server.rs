@@ -1,4 +1,4 @@
-//! The HTTP server for clients: HTTP/1.1 and HTTP/2, with or without TLS, and the admin socket.
+//! The HTTP server for clients: HTTP/1.1 and HTTP/2, with and without TLS on one port, and the admin socket.
 //!
 //! All connections run in tasks of one tracker, so that a drain can wait for them.
 
@@ -32,7 +32,7 @@ use kvs_system::open_files::OpenFiles;
 pub struct Server {
     listener: TcpListener,
     address: SocketAddr,
-    tls: Option<Tls>,
+    tls: Tls,
 }
 
 impl Server {
@@ -57,18 +57,13 @@ impl Server {
         let failed = |error| BindError::new(wanted, "port", error);
         let listener = listen(wanted).map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
-        Ok(Self { listener, address, tls: None })
+        Ok(Self { listener, address, tls: Tls::default() })
     }
 
-    /// Enables TLS.
+    /// Uses the certificates that the settings name.
     #[must_use]
-    pub fn with_tls(self, tls: Option<Tls>) -> Self {
+    pub fn with_tls(self, tls: Tls) -> Self {
         Self { tls, ..self }
-    }
-
-    /// The scheme of the server's URL.
-    pub const fn scheme(&self) -> &'static str {
-        if self.tls.is_some() { "https" } else { "http" }
     }
 
     /// The address with the actual port, also for `port: 0`.
@@ -87,11 +82,8 @@ impl Server {
         // A future is compiled in the crate that polls or boxes it, and `make run` does not optimize the caller.
         Box::pin(async move {
             let drain_timeout = node.database().settings().drain_timeout.into();
-            if let Some(tls) = &self.tls {
-                node.database()
-                    .lifecycle()
-                    .spawn(tls.clone().watch_files(node.clone(), shutdown.clone()));
-            }
+            let watching = self.tls.clone().watch_files(node.clone(), shutdown.clone());
+            node.database().lifecycle().spawn(watching);
             let app = App::new(node.clone()).at(self.address);
             node.set_operator_api(Arc::new(OperatorApi::new(&app)));
             let connections = Connections::new(app, self.tls, &shutdown);

@@ -84,6 +84,29 @@ async fn a_patch_gives_up_after_repeated_conflicts() {
 }
 
 #[tokio::test]
+async fn other_machines_get_only_probes_without_tls_and_only_without_a_token() {
+    let node = TestNode::new();
+    let app = App::new(node.running.node.clone()).in_plain_http_from([10, 0, 0, 1].into());
+    for (header, wanted) in
+        [("accept", &["livez", "readyz", "health", "ca", "metrics"][..]), ("authorization", &[])]
+    {
+        let mut served = Vec::new();
+        for route in ROUTES {
+            let path = route.path.replace(['{', '}'], "");
+            let request = Request::builder().method(route.method.clone()).uri(path);
+            let request = request.header(header, "*/*").body(Body::empty()).unwrap();
+            let response = router(app.clone()).oneshot(request).await.unwrap();
+            let body = response.into_body().collect().await.unwrap().to_bytes();
+            if !String::from_utf8_lossy(&body).contains("only with TLS") {
+                served.push(route.operation);
+            }
+        }
+        assert_eq!(served, wanted, "with {header}");
+    }
+    node.running.stop().await.unwrap();
+}
+
+#[tokio::test]
 async fn admin_routes_answer_on_this_machine_only() {
     let node = TestNode::new();
     let admin = || ROUTES.iter().filter(|route| matches!(route.access, Access::Admin(_)));

@@ -181,12 +181,21 @@ impl Remote {
     pub(super) fn tls(&self, environment: &Environment) -> Result<Tls, Failure> {
         let (file, secret) = (self.ca_file(environment), self.secret(environment));
         let trust = current(&self.sources.authorities, || Setting::authorities(file, secret))?;
-        let trust = trust.unwrap_or_default();
+        let trust = trust.or_else(|| self.ca_of_local_node(environment)).unwrap_or_default();
         // A server that is named apart from the Secret may have a public certificate.
         let trusts_system = file.is_none() && self.server(environment).is_some();
         let cert = self.cert_file(environment);
         let identity = current(&self.sources.identity, || Setting::identity(cert))?;
         Ok(Tls::new(if trusts_system { trust.with_system() } else { trust }, identity))
+    }
+
+    /// A node of this machine that does not listen on loopback demands TLS from its owner too.
+    fn ca_of_local_node(&self, environment: &Environment) -> Option<Trust> {
+        if self.server(environment).or(self.store_name(environment)).is_some() {
+            return None;
+        }
+        let node = LocalNodes::find(environment).for_requests().ok()??;
+        node.url.starts_with("https:").then(|| node.own_ca(environment))?.map(Trust::with_system)
     }
 
     /// The Secret, unless the command is for a node of this machine. Such a node comes first, since the commands that

@@ -17,16 +17,13 @@ use kvs_network::peer::{PeerClient, PeerLimits, PeerMetrics};
 use kvs_storage::local::{self, Identity};
 use kvs_storage::store::{Column, Store};
 use kvs_system::config;
+pub use kvs_system::config::STANDALONE_CLUSTER_FILE;
 
 use super::{ClusterError, ClusterSlot, own_file, waiting};
 use crate::database::Database;
 
 /// Interval of requests for the file.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(200);
-
-/// The cluster file that a standalone node creates in its data directory. Its name is from the first release: the
-/// secrets in it protect the keys that sign tokens. It has no accounts, which are records in the store.
-pub const STANDALONE_CLUSTER_FILE: &str = "accounts.kvs";
 
 /// Where the cluster file comes from.
 #[derive(Debug)]
@@ -88,7 +85,7 @@ pub(super) fn find_or_create(
     }
 }
 
-/// The secrets of a standalone node with authentication: a cluster file like any other, created if
+/// The secrets of a standalone node, for its tokens and its CA: a cluster file like any other, created if
 /// there is none.
 pub fn standalone(settings: &Settings) -> Result<ClusterFile, ClusterError> {
     let path = own_file::path(settings, false);

@@ -18,6 +18,7 @@ mod lifecycle;
 mod log;
 mod memory;
 mod peers;
+mod plain_http;
 mod progress;
 mod remote;
 mod sharing;
@@ -50,6 +51,7 @@ const AREAS: &[fn(&Facts<'_>) -> Vec<Problem>] = &[
     log::problems,
     memory::problems,
     peers::problems,
+    plain_http::problems,
     progress::problems,
     remote::problems,
     sharing::problems,

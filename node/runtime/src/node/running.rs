@@ -27,6 +27,7 @@ use crate::cluster::replication::stored_members;
 use crate::cluster::{self, ClusterError, ClusterSlot};
 use crate::database::{Opened, StartDatabaseError, purge_without_cluster};
 use crate::node::loaded::LoadedFiles;
+use crate::node::plain_http::PlainHttp;
 use crate::node::{DenialCounts, Node};
 use crate::node::{accounts, edge, file_checks, misdated, problems, receipts};
 
@@ -143,10 +144,13 @@ impl Running {
             database: database.clone(),
             denials: DenialCounts::default(),
             loaded: LoadedFiles::default(),
+            plain_http: PlainHttp::default(),
             probes: problems::Probes::default(),
         });
         let auth = database.settings().auth_enabled;
-        if auth && plan.is_none() {
+        node.update_plain_http(database.settings());
+        let needs_ca = !database.settings().bind_address.is_loopback();
+        if (auth || needs_ca) && plan.is_none() {
             let file = cluster::standalone_cluster_file(database.settings())?;
             database.authenticator().set_cluster_file(&file);
         }

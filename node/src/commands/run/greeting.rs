@@ -48,6 +48,8 @@ pub(super) struct Greeting {
     /// `None` if the node is ready.
     waits_for: Option<String>,
     credentials: Credentials,
+    /// Whether `url` needs the store's own CA.
+    needs_ca: bool,
 }
 
 /// The credentials for the HTTP requests in the examples.
@@ -70,6 +72,7 @@ impl Greeting {
         let cluster = node.cluster();
         let cluster = cluster.map(|cluster| (cluster.failure_detector.view().me.peer, cluster.id));
         Self {
+            needs_ca: url.starts_with("https:") && settings.tls.cert_file.is_none(),
             url,
             data_dir: settings.data_dir.clone(),
             cluster,
@@ -136,12 +139,14 @@ impl Greeting {
 
     fn examples(&self, option: &str) -> String {
         let (url, kvs) = (&self.url, program());
+        let curl =
+            if self.needs_ca { &format!("curl --cacert <({kvs} ca{option})") } else { "curl" };
         if self.waits_for.is_some() {
             let status = match self.credentials {
-                Credentials::None => format!("curl {url}/cluster"),
+                Credentials::None => format!("{curl} {url}/cluster"),
                 _ => format!("{kvs} cluster status{option}"),
             };
-            return format!("Show its progress:\n  curl {url}/health\n  {status}");
+            return format!("Show its progress:\n  {curl} {url}/health\n  {status}");
         }
         let header = self.credentials.curl_header();
         format!(
@@ -149,7 +154,7 @@ impl Greeting {
 Try it:
   {kvs} put home/room/socks '[\"red\",\"blue\"]'{option}
   {kvs} get home/room/socks{option}
-  curl{header} {url}/kv/home/room/socks
+  {curl}{header} {url}/kv/home/room/socks
 Open the web console with: {kvs} ui{option}"
         )
     }
@@ -219,6 +224,7 @@ mod tests {
             cluster: None,
             waits_for: None,
             credentials: Credentials::None,
+            needs_ca: false,
         };
         let text = alone.text("", true);
         assert!(

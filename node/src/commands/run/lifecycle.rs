@@ -66,7 +66,7 @@ pub(super) async fn run(
         let tls = Tls::load(&settings.tls)?;
         reload.set_tls(tls.clone());
         let server = server.with_tls(tls);
-        let url = local_url(server.scheme(), server.local_addr());
+        let url = local_url(&settings, server.local_addr());
 
         let running = start(&settings, clock, &server, &reload)?;
         let node = running.node.clone();

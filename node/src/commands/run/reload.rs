@@ -52,8 +52,9 @@ impl Signals {
                 Event::Reload => {
                     reload.logging.reopen();
                     reload.reload(node).await;
-                    if let Some(tls) = &reload.tls {
-                        tls.reload();
+                    let files = &reload.settings().tls;
+                    if files.cert_file.is_some() || files.client_ca_file.is_some() {
+                        reload.tls.reload();
                     }
                     reload.reload_peer_credentials(node).await;
                 }
@@ -110,7 +111,7 @@ pub(super) struct Reload {
     /// The cluster file and the certificates between nodes.
     peer_credentials: Vec<FileState>,
     /// The TLS files of the client port. `server/tls.rs` watches them for changes.
-    tls: Option<Tls>,
+    tls: Tls,
     configuration_report: Loaded,
     peer_report: Loaded,
 }
@@ -128,11 +129,11 @@ impl Reload {
             loaded: checked.clone(),
             checked,
             peer_credentials,
-            tls: None,
+            tls: Tls::default(),
         }
     }
 
-    pub(super) fn set_tls(&mut self, tls: Option<Tls>) {
+    pub(super) fn set_tls(&mut self, tls: Tls) {
         self.tls = tls;
     }
 
@@ -269,10 +270,9 @@ impl Reload {
         let (old, new) = (&mut self.effective.settings, &effective.settings);
         old.adopt(new, &changes.reloaded);
         node.rate_limiter().update(old);
-        if let Some(tls) = &self.tls
-            && changes.reloaded.iter().any(|name| name.starts_with("tls."))
-        {
-            tls.update(&new.tls);
+        node.update_plain_http(old);
+        if changes.reloaded.iter().any(|name| name.starts_with("tls.")) {
+            self.tls.update(&new.tls);
         }
     }
 }

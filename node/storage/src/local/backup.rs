@@ -15,8 +15,9 @@ use crate::store::rows::{self, local};
 use crate::store::{Batch, Column, Flush, Read, Store, StoreError};
 
 /// Rows of [`Column::Local`] in a backup. All others are left out, above all private keys.
-const IN_BACKUP: [&[u8]; 14] = [
+const IN_BACKUP: [&[u8]; 15] = [
     local::LIMITS_AUDIT,
+    local::REQUIRES_TLS,
     local::RETENTIONS,
     local::FORMAT,
     local::IDENTITY,
@@ -33,8 +34,14 @@ const IN_BACKUP: [&[u8]; 14] = [
 ];
 
 /// Rows that describe the data, not the node.
-const DATA_ROWS: [&[u8]; 5] =
-    [local::FORMAT, local::CLOCK, local::PURGE_HORIZON, local::RETENTIONS, local::LIMITS_AUDIT];
+const DATA_ROWS: [&[u8]; 6] = [
+    local::FORMAT,
+    local::CLOCK,
+    local::PURGE_HORIZON,
+    local::RETENTIONS,
+    local::LIMITS_AUDIT,
+    local::REQUIRES_TLS,
+];
 
 /// The state of the node that the backup was made of.
 #[derive(Clone, Debug)]

@@ -10,8 +10,9 @@ use crate::store::rows::local;
 use crate::store::{Batch, Column, Flush, OpenError, Store, StoreError, delete_range};
 
 /// Rows that survive a reset. The rest of [`Column::Local`] is about the deleted data.
-const KEPT: [&[u8]; 7] = [
+const KEPT: [&[u8]; 8] = [
     local::LIMITS_AUDIT,
+    local::REQUIRES_TLS,
     local::CLOCK,
     local::STARTS,
     local::MAY_SHARE_CLUSTER_FILE,

@@ -313,6 +313,8 @@ pub mod local {
     pub const REVOCATION: &[u8] = b"revocation/";
     /// Exists in stores that were created with a default limit for the archives of the audit log.
     pub const LIMITS_AUDIT: &[u8] = b"limits_audit";
+    /// Exists unless the node has served plain HTTP to other machines ever since a release before 0.6.
+    pub const REQUIRES_TLS: &[u8] = b"requires_tls";
     /// Exists from a restore that is to revoke all tokens until the node has done so.
     pub const REVOKE_TOKENS: &[u8] = b"revoke_tokens";
     /// Which backups the node has made by itself, and what the store had at its last one.

@@ -47,10 +47,12 @@ async fn an_edge_follows_the_authority_and_the_address_in_the_files_that_its_inv
 
     let (hub, authority) = restart_with_new_authority(hub).await;
     hub.put("catalog/a", "1").await;
-    until_error(&edge, &format!("https:// into {}", text(&url))).await;
-    fs::write(&ca, authority).unwrap();
-    fs::write(&url, format!("https://{}\n", hub.proxy.address())).unwrap();
     edge.wait_for_value("catalog/a", "1").await;
+    fs::write(&url, format!("https://{}\n", hub.proxy.address())).unwrap();
+    until_error(&edge, &format!("certificate into {}", text(&ca))).await;
+    fs::write(&ca, authority).unwrap();
+    hub.put("catalog/b", "1").await;
+    edge.wait_for_value("catalog/b", "1").await;
 
     let (hub, authority) = restart_with_new_authority(hub).await;
     hub.put("catalog/a", "2").await;

@@ -31,7 +31,7 @@ fn example(route: &Route, token: &str, is_member: bool) -> Example {
     let nothing = || ("", String::new());
     let ((query, body), right) = match route.operation {
         "read_value" | "read_metadata" | "list_revisions" | "list_children" | "read_tree"
-        | "export" | "list_changes" | "list_conflicts" | "livez" | "readyz" | "health"
+        | "export" | "list_changes" | "list_conflicts" | "livez" | "readyz" | "health" | "ca"
         | "members" | "metrics" | "openapi" | "docs" | "docs_script" | "docs_style"
         | "docs_start" | "cluster_drain" | "cluster_restart" | "list_users" | "read_user"
         | "list_groups" | "read_group" | "list_group_members" | "list_tokens" | "read_token"

@@ -96,7 +96,7 @@ impl Fixture {
         };
         let served =
             serve_with(|settings| (settings.tls, settings.auth_enabled) = (tls, true)).await;
-        let (tls, root) = (served.tls.clone().unwrap(), served.root_token());
+        let (tls, root) = (served.tls.clone(), served.root_token());
         let fixture = Self { served, tls, authority, root, dir };
         let ann = json!({ "name": "ann", "scopes": ["read", "write"] });
         assert_eq!(fixture.as_root(Method::POST, "/api/users", &ann).await, 201);
@@ -297,5 +297,5 @@ fn invalid_ca_and_crl_files_are_reported() {
     let error = Tls::load(&files).unwrap_err().to_string();
     assert!(error.contains("crl.pem") && error.contains("version 2"), "{error}");
     fs::write(&crl, authority.revoked(&[1])).unwrap();
-    Tls::load(&files).unwrap().unwrap();
+    Tls::load(&files).unwrap();
 }

@@ -56,7 +56,7 @@ async fn the_size_of_headers_is_limited() {
 #[tokio::test]
 async fn data_that_is_not_http_is_refused() {
     let served = serve().await;
-    let answer = exchange(&served, b"\x16\x03\x01 hello\r\n\r\n").await;
+    let answer = exchange(&served, b"\x15\x03\x01 hello\r\n\r\n").await;
     assert!(answer.starts_with("HTTP/1.1 400"), "{answer}");
     served.stop().await;
 }

@@ -23,7 +23,7 @@ pub(crate) struct Served {
     pub(crate) client: Client,
     pub(crate) address: SocketAddr,
     pub(crate) clock: Arc<ManualClock>,
-    pub(crate) tls: Option<Tls>,
+    pub(crate) tls: Tls,
     pub(crate) shutdown: CancellationToken,
     serving: JoinHandle<()>,
     started: TestNode,
@@ -40,8 +40,8 @@ pub(crate) async fn serve_with(change: impl FnOnce(&mut Settings)) -> Served {
     let builder = builder.with(change);
     let tls = Tls::load(&builder.settings.tls).unwrap();
     let server = Server::bind(&builder.settings).unwrap().with_tls(tls.clone());
-    let (scheme, address) = (server.scheme(), server.local_addr());
-    assert_eq!(scheme, if tls.is_some() { "https" } else { "http" });
+    let address = server.local_addr();
+    let scheme = if builder.settings.tls.cert_file.is_some() { "https" } else { "http" };
     let started = builder.start_at(address);
     let (node, clock) = (started.running.node.clone(), started.clock.clone());
     let shutdown = CancellationToken::new();

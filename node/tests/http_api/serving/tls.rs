@@ -2,15 +2,20 @@
 
 use std::fs;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kvs_api::http::server::{Tls, TlsError};
 use kvs_client::Client;
+use kvs_client::peer::provider;
+use kvs_client::transport::Trust;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use rustls::ClientConfig;
+use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
 
 use super::served::{Served, serve_with};
 
@@ -46,7 +51,7 @@ pub(crate) fn pem(kind: &str, der: &[u8]) -> String {
 
 async fn secured(dir: &Path) -> (Served, Tls) {
     let served = serve_with(|settings| settings.tls = certify(dir)).await;
-    let tls = served.tls.clone().unwrap();
+    let tls = served.tls.clone();
     (served, tls)
 }
 
@@ -66,14 +71,44 @@ async fn only_clients_that_trust_the_certificate_connect() {
     let stranger = Client::new(&format!("https://{}", served.address), None).unwrap();
     stranger.livez().await.unwrap_err();
 
-    let mut plain = TcpStream::connect(served.address).await.unwrap();
-    plain.write_all(b"GET /livez HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();
-    let mut answer = Vec::new();
-    // The connection is closed, perhaps with a reset.
-    let _ended =
-        tokio::time::timeout(Duration::from_secs(30), plain.read_to_end(&mut answer)).await;
-    assert!(!answer.starts_with(b"HTTP/"), "{answer:?}");
-    client(dir.path(), &served).livez().await.unwrap();
+    assert_eq!(served.get("/kv/_ls").await.status, 200, "plain HTTP works on loopback");
+    assert_eq!(served.refused("/ca.crt", 404).await, "switched-off");
+    served.stop().await;
+}
+
+/// The certificate that the node presents for this host, if it is valid with this CA.
+async fn presented(served: &Served, ca: &str, host: &'static str) -> Option<Vec<u8>> {
+    let config = ClientConfig::builder_with_provider(provider())
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .dangerous()
+        .with_custom_certificate_verifier(Trust::from_pem(ca).unwrap().verifier())
+        .with_no_client_auth();
+    let stream = TcpStream::connect(served.address).await.unwrap();
+    let host = ServerName::try_from(host).unwrap();
+    let stream = TlsConnector::from(Arc::new(config)).connect(host, stream).await.ok()?;
+    Some(stream.get_ref().1.peer_certificates()?[0].to_vec())
+}
+
+#[tokio::test]
+async fn the_ca_of_the_store_certifies_the_names_of_a_node_and_renews_them() {
+    let served = serve_with(|settings| {
+        settings.auth_enabled = true;
+        settings.advertise_address = Some("192.0.2.1:19080".parse().unwrap());
+        settings.certificate_names = vec!["192.0.2.2".to_owned()];
+    })
+    .await;
+    let ca = served.client.ca().await.unwrap().unwrap();
+    for host in ["kvs.example.org", "db", "127.0.0.1", "192.0.2.1", "192.0.2.2"] {
+        assert!(presented(&served, &ca, host).await.is_some(), "{host}");
+    }
+    assert_eq!(presented(&served, &ca, "192.0.2.3").await, None);
+
+    let first = presented(&served, &ca, "db").await;
+    assert_eq!(presented(&served, &ca, "db").await, first);
+    served.clock.advance(Duration::from_hours(25));
+    let renewed = presented(&served, &ca, "db").await;
+    assert!(renewed.is_some() && renewed != first);
     served.stop().await;
 }
 
@@ -124,5 +159,4 @@ fn invalid_certificate_files_are_reported() {
     fs::remove_file(dir.path().join("key.pem")).unwrap();
     let error = Tls::load(&files).unwrap_err().to_string();
     assert!(error.contains("a private key in PEM") && error.contains("key.pem"), "{error}");
-    assert!(Tls::load(&kvs_config::Tls::default()).unwrap().is_none());
 }

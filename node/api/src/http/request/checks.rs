@@ -1,6 +1,9 @@
 //! The checks of a request before its body is read. `handle` in `request.rs` has their order.
 
+use std::net::IpAddr;
+
 use http::HeaderMap;
+use http::header::AUTHORIZATION;
 use http::request::Parts;
 use kvs_core::session::Needed;
 use kvs_core::token::TokenError;
@@ -40,6 +43,23 @@ impl<'a> RoutedRequest<'a> {
             headers: &head.headers,
         };
         Ok(Self { route, node: &app.node, path, credentials })
+    }
+
+    /// Checks whether another machine may make this request over plain HTTP.
+    pub(super) fn check_encryption(&self, plain_from: Option<IpAddr>) -> Result<(), Problem> {
+        let Some(client) = plain_from else { return Ok(()) };
+        let is_harmless =
+            self.route.allows_plain_http && !self.headers().contains_key(AUTHORIZATION);
+        if is_harmless || self.node.plain_http.admits(client) {
+            return Ok(());
+        }
+        let authority = match self.node.database().settings().tls.cert_file {
+            Some(_) => "the CA of its certificate",
+            None => {
+                "the CA that `kvs ca` prints on a node (with --ca or KVS_CA; a KvsUser's Secret has it too)"
+            }
+        };
+        Err(Problem::TlsRequired { authority })
     }
 
     /// Checks the exact size of the headers, as HTTP/1.1 writes them: with a colon, a space and a line end

@@ -1,6 +1,7 @@
-//! The routes about this node alone: its health, metrics, backups and audit log.
+//! The routes about this node alone: its health, metrics, CA, backups and audit log.
 
 pub(crate) mod audit;
 pub(crate) mod backups;
+pub(crate) mod ca;
 pub(crate) mod health;
 pub(crate) mod metrics;

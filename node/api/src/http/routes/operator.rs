@@ -118,7 +118,6 @@ async fn order(node: &Arc<Node>, body: &[u8]) -> Result<Duties, ErrorReply> {
         unwritable: problems.causes(&[Stops::Writes]),
         problems: Some(problems.to_api()),
         uptime: node.database().uptime().as_millis().try_into().ok(),
-        authority: node.database().authenticator().store_ca().map(|ca| ca.pem().to_owned()),
     })
 }
 

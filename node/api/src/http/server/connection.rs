@@ -34,7 +34,8 @@ use self::takeover::Lent;
 pub(super) use self::timeouts::Timeouts;
 use self::timeouts::{HeaderTimeout, HeaderTimer};
 use super::Tls;
-use super::socket::{Socket, UnreadBytes};
+use super::socket::Socket;
+use super::tls::Acceptor;
 use crate::http::App;
 use crate::http::request::body::{CONNECTION_WINDOW, STREAM_WINDOW};
 use kvs_system::listener::Tracked;
@@ -45,11 +46,13 @@ const REQUEST_LINE: usize = 16 << 10;
 const PING_INTERVAL: Duration = Duration::from_secs(20);
 /// The most requests that one HTTP/2 connection carries at once, including streams of changes.
 const HTTP2_REQUESTS: u32 = 200;
+/// The first byte of TLS, with which no request of HTTP begins (RFC 8446, 5.1).
+const TLS_HANDSHAKE: u8 = 22;
 
 /// All connections of a server.
 pub(super) struct Connections {
     app: App,
-    tls: Option<Tls>,
+    acceptor: Arc<Acceptor>,
     builder: Arc<Builder<Tracked>>,
     tasks: TaskTracker,
     /// Connections accept no further requests once this is cancelled.
@@ -60,14 +63,15 @@ pub(super) struct Connections {
 }
 
 impl Connections {
-    pub(super) fn new(app: App, tls: Option<Tls>, shutdown: &CancellationToken) -> Self {
+    pub(super) fn new(app: App, tls: Tls, shutdown: &CancellationToken) -> Self {
         let tasks = TaskTracker::new();
         let closed = CancellationToken::new();
         let settings = app.settings();
         let executor = Tracked::new(tasks.clone(), closed.clone());
         let builder = Arc::new(builder(executor, settings));
         let timeouts = Timeouts::from(settings);
-        Self { app, tls, builder, tasks, shutdown: shutdown.clone(), closed, timeouts }
+        let acceptor = Arc::new(Acceptor::new(tls, app.node().database().clone()));
+        Self { app, acceptor, builder, tasks, shutdown: shutdown.clone(), closed, timeouts }
     }
 
     /// The tasks of all connections.
@@ -87,22 +91,14 @@ impl Connections {
     /// Serves a connection to the admin socket in a task of its own.
     pub(super) fn serve_admin(&self, stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) {
         let app = self.app.clone().for_admin_socket();
-        let unread = Arc::<UnreadBytes>::default();
-        let stream = Socket::new(stream, unread.clone(), self.app.lingering().clone());
-        let requests = Requests::for_admin_socket(app, unread);
-        self.spawn(serve(stream, self.connection(requests)));
+        let requests = Requests::for_admin_socket(app, Arc::default());
+        self.spawn(serve(requests.socket(stream), self.connection(requests)));
     }
 
     /// Serves a connection from `address` in a task of its own.
     pub(super) fn serve(&self, stream: TcpStream, address: IpAddr) {
-        let app = self.app.clone().for_connection(address);
-        let unread = Arc::<UnreadBytes>::default();
-        let stream = Socket::new(stream, unread.clone(), self.app.lingering().clone());
-        let connection = self.connection(Requests::new(app, unread));
-        match self.tls.clone() {
-            None => self.spawn(serve(stream, connection)),
-            Some(tls) => self.spawn(serve_tls(tls, stream, address, connection)),
-        }
+        let requests = Requests::new(self.app.clone().for_connection(address), Arc::default());
+        self.spawn(serve_client(self.acceptor.clone(), stream, address, self.connection(requests)));
     }
 
     fn connection(&self, requests: Requests) -> Connection {
@@ -146,16 +142,42 @@ fn builder(executor: Tracked, settings: &Settings) -> Builder<Tracked> {
     builder
 }
 
-/// Serves a connection with TLS. Closes it if the handshake fails or takes too long.
-async fn serve_tls(
-    tls: Tls,
-    stream: Socket<TcpStream>,
+/// Serves a connection to the client port, whose first byte tells whether it has TLS.
+async fn serve_client(
+    acceptor: Arc<Acceptor>,
+    stream: TcpStream,
     address: IpAddr,
     mut connection: Connection,
 ) {
+    let mut first = [0];
+    tokio::select! {
+        biased;
+        // Whatever has failed fails again in the first read.
+        _received = stream.peek(&mut first) => {}
+        () = connection.shutdown.cancelled() => return,
+        () = tokio::time::sleep(connection.timeouts.idle) => return,
+    }
+    if first == [TLS_HANDSHAKE] {
+        // On the heap, so that plain connections do not have the memory for TLS.
+        Box::pin(serve_tls(acceptor, stream, address, connection)).await;
+    } else {
+        connection.requests = connection.requests.without_tls(address);
+        serve(connection.requests.socket(stream), connection).await;
+    }
+}
+
+/// Serves a connection with TLS. Closes it if the handshake fails or takes too long.
+async fn serve_tls(
+    acceptor: Arc<Acceptor>,
+    stream: TcpStream,
+    address: IpAddr,
+    mut connection: Connection,
+) {
+    let (tls, Ok(local)) = (&acceptor.tls, stream.local_addr()) else { return };
     // Subscribed before the handshake, so that no change is missed.
     let mut changes = tls.changes();
-    let accepting = tls.acceptor().accept(stream).into_fallible();
+    let accepting =
+        acceptor.at(local.ip()).accept(connection.requests.socket(stream)).into_fallible();
     let accepting = tokio::time::timeout(connection.timeouts.request, accepting);
     let stream = match accepting.await {
         Ok(Ok(stream)) => stream,
@@ -167,7 +189,7 @@ async fn serve_tls(
         }
         Err(_elapsed) => return,
     };
-    let certificate = client_certificate(&tls, &stream);
+    let certificate = client_certificate(tls, &stream);
     let has_certificate = certificate.is_some();
     connection.requests = connection.requests.with_certificate(certificate);
     let shutdown = connection.shutdown.clone();

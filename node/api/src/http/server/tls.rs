@@ -1,12 +1,15 @@
-//! TLS 1.2 and 1.3 for clients. Certificates are reloaded when their files change.
+//! TLS 1.2 and 1.3 for clients. Certificates are from the store's CA, or from files that are reloaded when they change.
 
 mod client;
 mod files;
+mod issued;
 mod refusals;
 
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use kvs_runtime::database::Database;
 use kvs_runtime::node::loaded::{FileSet, Loaded};
 use kvs_runtime::node::{Node, expiry};
 use kvs_storage::caller::Certificate;
@@ -17,12 +20,13 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
 pub use self::files::TlsError;
+use self::issued::Issuer;
 use self::refusals::Refusals;
 
 /// How often to check whether the files have changed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The certificate of the server, and the authorities for those of clients.
+/// What the settings name: a certificate of the server, and authorities for those of clients. The default has neither.
 #[derive(Clone, Debug)]
 pub struct Tls {
     files: Arc<Mutex<kvs_config::Tls>>,
@@ -33,20 +37,44 @@ pub struct Tls {
     pub(super) refusals: Arc<Refusals>,
 }
 
-impl Tls {
-    /// Reads the files of the settings; `None` if TLS is off.
-    pub fn load(settings: &kvs_config::Tls) -> Result<Option<Self>, TlsError> {
-        let first_state = Arc::new(files::state(settings));
-        let Some(config) = files::read(settings)? else { return Ok(None) };
-        let current = Arc::new(watch::Sender::new(Arc::new(config)));
-        let files = Arc::new(Mutex::new(settings.clone()));
-        let loaded = Arc::new(Mutex::new(Loaded::with(expiry::of_tls(settings))));
-        Ok(Some(Self { files, current, loaded, first_state, refusals: Arc::default() }))
+/// Accepts the handshakes of clients.
+#[derive(Debug)]
+pub(super) struct Acceptor {
+    pub(super) tls: Tls,
+    /// `None` if the certificate is from a file.
+    issuer: Option<Arc<Issuer>>,
+}
+
+impl Acceptor {
+    pub(super) fn new(tls: Tls, database: Arc<Database>) -> Self {
+        let issuer = tls.files().cert_file.is_none().then(|| Arc::new(Issuer::new(database)));
+        Self { tls, issuer }
     }
 
-    /// The acceptor for new connections.
-    pub(super) fn acceptor(&self) -> TlsAcceptor {
-        TlsAcceptor::from(self.current.borrow().clone())
+    /// For a connection that has arrived at this address of the machine.
+    pub(super) fn at(&self, local: IpAddr) -> TlsAcceptor {
+        let mut config = self.tls.current.borrow().clone();
+        if let Some(issuer) = &self.issuer {
+            Arc::make_mut(&mut config).cert_resolver = issuer.clone().resolver(local);
+        }
+        config.into()
+    }
+}
+
+impl Default for Tls {
+    fn default() -> Self {
+        Self::load(&kvs_config::Tls::default()).expect("without files, nothing can fail")
+    }
+}
+
+impl Tls {
+    /// Reads the files of the settings.
+    pub fn load(settings: &kvs_config::Tls) -> Result<Self, TlsError> {
+        let first_state = Arc::new(files::state(settings));
+        let current = Arc::new(watch::Sender::new(Arc::new(files::read(settings)?)));
+        let files = Arc::new(Mutex::new(settings.clone()));
+        let loaded = Arc::new(Mutex::new(Loaded::with(expiry::of_tls(settings))));
+        Ok(Self { files, current, loaded, first_state, refusals: Arc::default() })
     }
 
     /// Notifies when certificates were reloaded.
@@ -76,12 +104,11 @@ impl Tls {
     /// Reloads the files. If they are invalid, the current certificates stay in use.
     pub fn reload(&self) {
         match files::read(&self.files()) {
-            Ok(Some(config)) => {
+            Ok(config) => {
                 self.current.send_replace(Arc::new(config));
                 *self.loaded() = Loaded::with(expiry::of_tls(&self.files()));
                 tracing::info!("reloaded the TLS certificates");
             }
-            Ok(None) => tracing::warn!("TLS can only be disabled by a restart"),
             Err(error) => {
                 if self.loaded().fail(&error.to_string()) {
                     tracing::error!(%error, "cannot reload the TLS certificates; the current ones stay in use");
@@ -90,9 +117,9 @@ impl Tls {
         }
     }
 
-    /// Applies changed settings and reloads the files.
+    /// Applies changed settings and reloads the files. Only a restart changes between a file and the store's CA.
     pub fn update(&self, settings: &kvs_config::Tls) {
-        if settings.cert_file.is_some() {
+        if settings.cert_file.is_some() == self.files().cert_file.is_some() {
             self.files.lock().unwrap_or_else(PoisonError::into_inner).clone_from(settings);
         }
         self.reload();

@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::future::Future;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -18,7 +19,7 @@ use kvs_storage::caller::Certificate;
 use tower::Service as _;
 
 use crate::http::server::cors;
-use crate::http::server::socket::UnreadBytes;
+use crate::http::server::socket::{Socket, UnreadBytes};
 use crate::http::{self, App, BodyUnread};
 
 /// Passes the requests of a connection to the API.
@@ -49,10 +50,23 @@ impl Requests {
         &self.unread
     }
 
+    /// Wraps the stream on which these requests arrive.
+    pub(super) fn socket<S>(&self, stream: S) -> Socket<S> {
+        Socket::new(stream, self.unread.clone(), self.app.lingering().clone())
+    }
+
     /// Sets the client's certificate.
     pub(super) fn with_certificate(self, certificate: Option<Certificate>) -> Self {
         let Some(certificate) = certificate else { return self };
         Self::new(self.app.with_certificate(Some(certificate)), self.unread)
+    }
+
+    /// Notes that the connection has no TLS, which matters only if it comes from another machine.
+    pub(super) fn without_tls(self, client: IpAddr) -> Self {
+        if client.to_canonical().is_loopback() {
+            return self;
+        }
+        Self::new(self.app.in_plain_http_from(client), self.unread)
     }
 
     /// Handles a request. Writes are completed even if the client disconnects, in which case the connection drops the

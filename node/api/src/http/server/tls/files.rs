@@ -11,7 +11,7 @@ use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
 use rustls::server::danger::ClientCertVerifier;
-use rustls::server::{VerifierBuilderError, WebPkiClientVerifier};
+use rustls::server::{ResolvesServerCertUsingSni, VerifierBuilderError, WebPkiClientVerifier};
 use rustls::{RootCertStore, ServerConfig};
 use thiserror::Error;
 
@@ -43,27 +43,28 @@ pub(super) fn state(files: &kvs_config::Tls) -> FileState {
     })
 }
 
-/// Loads the files; `None` if TLS is off.
-pub(super) fn read(files: &kvs_config::Tls) -> Result<Option<ServerConfig>, TlsError> {
-    let (Some(certificate), Some(key)) = (&files.cert_file, &files.key_file) else {
-        return Ok(None);
-    };
-    let chain = certificates(certificate)?;
-    let secret = private_key(key)?;
-    let unusable = |error| TlsError::Unusable {
-        certificate: certificate.clone(),
-        key: key.clone(),
-        reason: explain(&error),
-    };
-    let builder = ServerConfig::builder_with_provider(default_provider().into());
-    let builder = builder.with_safe_default_protocol_versions().map_err(unusable)?;
+/// Loads the files. Without a certificate among them, the result has none either.
+pub(super) fn read(files: &kvs_config::Tls) -> Result<ServerConfig, TlsError> {
+    let builder = ServerConfig::builder_with_provider(default_provider().into())
+        .with_safe_default_protocol_versions()
+        .expect("the default provider supports the default versions");
     let builder = match &files.client_ca_file {
         None => builder.with_no_client_auth(),
         Some(ca) => builder.with_client_cert_verifier(verifier(ca, files)?),
     };
-    let mut config = builder.with_single_cert(chain, secret).map_err(unusable)?;
+    let mut config = match (&files.cert_file, &files.key_file) {
+        (Some(certificate), Some(key)) => {
+            let built = builder.with_single_cert(certificates(certificate)?, private_key(key)?);
+            built.map_err(|error| TlsError::Unusable {
+                certificate: certificate.clone(),
+                key: key.clone(),
+                reason: explain(&error),
+            })?
+        }
+        _ => builder.with_cert_resolver(Arc::new(ResolvesServerCertUsingSni::new())),
+    };
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-    Ok(Some(config))
+    Ok(config)
 }
 
 fn explain(error: &rustls::Error) -> String {

@@ -77,6 +77,8 @@ impl Scrape {
             None,
             denials,
         )?;
+        let help = "Requests from other machines that were accepted without TLS, except probes";
+        encoder.counter("plain_http_requests", help, self.node.plain_http.admitted())?;
         let limiter = self.node.rate_limiter();
         let refused = limiter.refused().map(|(kind, count)| ([("of", kind.name())], count));
         let help = "Requests refused by a rate limit, by kind of limit";
