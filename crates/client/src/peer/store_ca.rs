@@ -2,21 +2,20 @@
 //!
 //! It has nothing in common with the authority between nodes, so no certificate of one is valid for the other.
 
-mod key;
-
 use std::fmt;
 use std::time::Duration;
 
 use aws_lc_rs::digest::{SHA256, digest};
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use p256::ecdsa::signature::Signer as _;
+use p256::ecdsa::{DerSignature, SigningKey};
+use pem::{EncodeConfig, LineEnding, Pem};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
-    Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, date_time_ymd,
+    Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData, SignatureAlgorithm,
+    date_time_ymd,
 };
 use rustls::pki_types::PrivatePkcs8KeyDer;
 
-use self::key::Key;
 use super::Signed;
 use crate::cluster_file::hex;
 use crate::{ClusterFile, STORE_CA_ORGANIZATION};
@@ -24,9 +23,6 @@ use crate::{ClusterFile, STORE_CA_ORGANIZATION};
 /// How long the certificate of a node is valid before and after its issue. That tolerates clocks which are a year off,
 /// and stays within the 825 days that Apple's systems accept.
 const VALIDITY: Duration = Duration::from_hours(400 * 24);
-
-/// The length of a line of PEM, in bytes before their encoding.
-const PEM_LINE: usize = 48;
 
 /// A certificate authority for the client port. Its certificate depends only on its seed, byte for byte.
 pub struct StoreCa {
@@ -72,7 +68,7 @@ pub fn ca_fingerprint(pem: &str) -> String {
 
 impl StoreCa {
     fn derive(seed: &[u8; 32]) -> Result<Self, rcgen::Error> {
-        let key = Key::derive(seed);
+        let key = Key::new(seed)?;
         let mut params = CertificateParams::default();
         // Some verifiers try only the first authority of a name, so each has its own.
         let name = format!("KVS {}", hex(&params.key_identifier(&key)[..8]));
@@ -83,10 +79,9 @@ impl StoreCa {
         params.not_after = date_time_ymd(4096, 1, 1);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
-        let certificate = params.self_signed(&key)?;
-        let lines = certificate.der().chunks(PEM_LINE).map(|line| STANDARD.encode(line) + "\n");
-        let lines: String = lines.collect();
-        let pem = format!("-----BEGIN CERTIFICATE-----\n{lines}-----END CERTIFICATE-----\n");
+        let certificate = Pem::new("CERTIFICATE", params.self_signed(&key)?.der().to_vec());
+        let pem =
+            pem::encode_config(&certificate, EncodeConfig::new().set_line_ending(LineEnding::LF));
         Ok(Self { pem, issuer: Issuer::new(params, key) })
     }
 
@@ -115,6 +110,39 @@ impl StoreCa {
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
         let certificate = params.signed_by(&key, &self.issuer)?.der().clone();
         Ok(Signed { certificate, key: PrivatePkcs8KeyDer::from(key.serialize_der()).into() })
+    }
+}
+
+/// All nodes must derive the same certificate, so signatures must be deterministic (RFC 6979). Those of AWS-LC are only with
+/// Ed25519, which browsers refuse.
+struct Key {
+    private: SigningKey,
+    public: Vec<u8>,
+}
+
+impl Key {
+    fn new(seed: &[u8; 32]) -> Result<Self, rcgen::Error> {
+        let private = SigningKey::from_slice(seed)
+            .map_err(|_out_of_range| rcgen::Error::CouldNotParseKeyPair)?;
+        let public = private.verifying_key().to_sec1_point(false).as_bytes().to_vec();
+        Ok(Self { private, public })
+    }
+}
+
+impl PublicKeyData for Key {
+    fn der_bytes(&self) -> &[u8] {
+        &self.public
+    }
+
+    fn algorithm(&self) -> &'static SignatureAlgorithm {
+        &PKCS_ECDSA_P256_SHA256
+    }
+}
+
+impl rcgen::SigningKey for Key {
+    fn sign(&self, message: &[u8]) -> Result<Vec<u8>, rcgen::Error> {
+        let signature: DerSignature = self.private.sign(message);
+        Ok(signature.as_bytes().to_vec())
     }
 }
 
@@ -157,6 +185,15 @@ mod tests {
         certificate
             .verify_for_usage(algorithms().all, &anchors, &[], time, usage, None, None)
             .is_ok()
+    }
+
+    #[test]
+    fn the_certificate_of_the_authority_is_part_of_the_format() {
+        // People have noted its fingerprint, and nodes of different releases must agree on it.
+        assert_eq!(
+            ca_fingerprint(&file().ca_pem().unwrap()),
+            "bf12a2515ed35a6939f9056b1a6098b05afd07cc8b16f5768e3e3f42cf9a8b63"
+        );
     }
 
     #[test]
