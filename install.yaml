@@ -1266,9 +1266,9 @@ spec:
                       `RestoreSkipped` reports that. A site with `config.join_only` restores nothing.
                     properties:
                       claimName:
-                        description: >-
-                          Name of the `PersistentVolumeClaim` with the backup, if `target` is a folder.
-                          It can have any access mode.
+                        description: |-
+                          Name of the `PersistentVolumeClaim` with the backup, if `target` is a folder. It can have any access mode,
+                          and can be a disk of a deleted cluster with another name, such as `data-db-2`.
                         maxLength: 253
                         minLength: 1
                         nullable: true
@@ -1321,17 +1321,18 @@ spec:
                       target:
                         description: |-
                           Location of the backup, as in `status.target` of its `KvsBackup`: a bucket and prefix such as
-                          `s3://backups/db`, or a folder such as `/backups/db`, where `/backups` is the root of `claimName`.
+                          `s3://backups/db`, or a folder such as `/backups/db`, where `/backups` is the root of `claimName`. On the disk of
+                          a node, the folder is `/data/kvs/backups`.
                         maxLength: 512
                         minLength: 1
                         type: string
                         x-kubernetes-validations:
                         - message: >-
                             spec.bootstrap.fromBackup.target is not valid; write s3://bucket or
-                            s3://bucket/prefix, or a folder below /backups
+                            s3://bucket/prefix, or a folder below /backups or /data
                           rule: >-
                             self.matches('^s3://[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](/[^/\\s]+)*$') ||
-                            self.matches('^/backups(/[A-Za-z0-9_][A-Za-z0-9._-]*)*$')
+                            self.matches('^/(backups|data)(/[A-Za-z0-9_][A-Za-z0-9._-]*)*$')
                     required:
                     - name
                     - target
@@ -1462,6 +1463,14 @@ spec:
                     x-kubernetes-validations:
                     - message: "write a duration such as 30s: a whole number and its unit, one of ms, s, m, h, d"
                       rule: self.matches('^[0-9]+(ms|s|m|h|d)$')
+                  certificate_names:
+                    description: >-
+                      Further addresses and host names for the certificate from the store's own CA,
+                      such as the address of a load balancer or the public address behind NAT. It always
+                      has the node's own, and the host name that the client asks for.
+                    items:
+                      type: string
+                    type: array
                   compression_enabled:
                     description: Compresses values with zstd if that makes them smaller.
                     type: boolean
@@ -1787,6 +1796,12 @@ spec:
                     x-kubernetes-validations:
                     - message: "write a duration such as 30s: a whole number and its unit, one of ms, s, m, h, d"
                       rule: self.matches('^[0-9]+(ms|s|m|h|d)$')
+                  share_private_copies:
+                    description: >-
+                      Lets all readers of this store read the private keys that it has copied from a
+                      hub or an edge, and not only their group. This is for a shared edge whose readers
+                      are all anonymous.
+                    type: boolean
                   store_name:
                     description: "Name of the store, such as `prod`, for the web console and for questions before changes: up to 63 letters, digits, `.`, `-` and `_`. Give all nodes of a cluster the same name, and each edge its own. Anyone who reaches the node can read it. Default: none."
                     type: string
@@ -2706,19 +2721,28 @@ spec:
                 type: object
               tls:
                 default:
-                  mode: "Off"
+                  mode: Auto
                 description: TLS for clients.
                 properties:
+                  allowPlainHttp:
+                    description: |-
+                      Whether nodes also accept plain HTTP from other pods, in which tokens and values are not encrypted (default: only
+                      with the mode `Off`).
+                    nullable: true
+                    type: boolean
                   mode:
-                    default: "Off"
-                    description: "`Off`: plain HTTP. `Secret`: HTTPS with the certificate in `secretName`."
+                    default: Auto
+                    description: |-
+                      `Auto`: HTTPS with certificates from the store's own CA. `Secret`: HTTPS with the certificate in `secretName`.
+                      `Off`: clients get an address with plain HTTP, as behind a service mesh.
                     enum:
-                    - "Off"
+                    - Auto
                     - Secret
+                    - "Off"
                     type: string
                   secretName:
                     description: |-
-                      Name of a Secret with `tls.crt` and `tls.key`, as cert-manager creates it. Nodes reload a new
+                      Name of a Secret with `tls.crt` and `tls.key`, as cert-manager creates it. Clients get its `ca.crt`. Nodes reload a new
                       certificate without a restart.
                     maxLength: 253
                     minLength: 1
@@ -2734,8 +2758,12 @@ spec:
                     spec.tls.mode is Secret, so spec.tls.secretName must name a Secret with tls.crt
                     and tls.key
                   rule: self.mode != 'Secret' || has(self.secretName)
-                - message: "spec.tls.secretName has no effect while spec.tls.mode is Off; write mode: Secret, or leave the name out"
-                  rule: self.mode != 'Off' || !has(self.secretName)
+                - message: "spec.tls.secretName has no effect unless spec.tls.mode is Secret; write mode: Secret, or leave the name out"
+                  rule: self.mode == 'Secret' || !has(self.secretName)
+                - message: "spec.tls.mode is Off, so clients need plain HTTP; write mode: Auto, or allowPlainHttp: true"
+                  rule: self.mode != 'Off' || !has(self.allowPlainHttp) || self.allowPlainHttp
+                - message: "the clients of this cluster use plain HTTP: set spec.tls.allowPlainHttp to true until they have moved to TLS, or keep spec.tls.mode: Off"
+                  rule: oldSelf.mode != 'Off' || self.mode == 'Off' || has(self.allowPlainHttp)
               tolerations:
                 description: Taints that pods tolerate.
                 items:
@@ -2997,7 +3025,7 @@ spec:
                   `Ready`, `Available`, `Progressing`, `Degraded`, `Converged`, `StorageReady`, `Paused`, `UpdateAvailable`,
                   `Initialized`, `BackedUp`; and while they apply, `FoundedApart`, `StoreKept`, `RestoreSkipped`, `ReplacementSkipped`,
                   `MemberWithoutPod`, `OverrideExpired`, `MonitoringSkipped`, `UnsupportedSize`, `RemoteMember`, `Linked`,
-                  `TlsChanging`, `UsersOrphaned`.
+                  `PlainHttp`, `TlsUnavailable`, `UsersOrphaned`.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -3506,8 +3534,8 @@ spec:
               keep:
                 default: 7
                 description: |-
-                  Number of finished `KvsBackup`s to keep. Deleting one does not delete the backup itself; nodes delete
-                  backups older than `backup_retention` (default: 7 days).
+                  Number of finished `KvsBackup`s to keep. Deleting one does not delete the backup itself: a node keeps
+                  its newest seven backups, and all that are younger than `backup_retention` (default: 7 days).
                 format: int32
                 maximum: 100.0
                 minimum: 1.0
@@ -3810,7 +3838,7 @@ spec:
                   secretName:
                     description: |-
                       Name of the Secret, which must not exist yet. It gets the keys `token`, `url` with the address of the
-                      cluster, and `ca.crt` if the cluster's certificate has one. For `envFrom`, it has the same as `KVS_SECRET_TOKEN`,
+                      cluster, and `ca.crt` with the cluster's CA. For `envFrom`, it has the same as `KVS_SECRET_TOKEN`,
                       `KVS_SECRET_URL` and `KVS_SECRET_CA`.
                     maxLength: 253
                     minLength: 1
@@ -4100,7 +4128,7 @@ spec:
                 x-kubernetes-list-type: map
               kind:
                 default: ConfigMap
-                description: "Kind of the object: `ConfigMap` or `Secret`."
+                description: "Kind of the object: `ConfigMap` or `Secret`. Secret and private keys are copied only into a Secret."
                 enum:
                 - ConfigMap
                 - Secret

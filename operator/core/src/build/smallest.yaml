@@ -212,7 +212,7 @@
       uid: u
 - apiVersion: v1
   data:
-    asked: e464f01fbd
+    asked: ba9c6a038f
     config: db-config-be2125f99a
     config.yaml: |
       {
@@ -226,8 +226,8 @@
           "db-peers:8080"
         ]
       }
-    hash: ff9e28efda
-    pod.json: "{\"metadata\":{\"annotations\":{\"kubectl.kubernetes.io/default-container\":\"kvs\"},\"labels\":{\"app.kubernetes.io/component\":\"node\",\"app.kubernetes.io/instance\":\"db\",\"app.kubernetes.io/managed-by\":\"kvs-operator\",\"app.kubernetes.io/name\":\"kvs\"}},\"spec\":{\"automountServiceAccountToken\":false,\"containers\":[{\"args\":[\"run\",\"/etc/kvs/config/config.yaml\",\"--live\",\"/etc/kvs/live/live.yaml\"],\"env\":[{\"name\":\"KVS__NODE_ID\",\"valueFrom\":{\"fieldRef\":{\"apiVersion\":\"v1\",\"fieldPath\":\"metadata.name\"}}},{\"name\":\"KVS__ADVERTISE_ADDRESS\",\"valueFrom\":{\"fieldRef\":{\"apiVersion\":\"v1\",\"fieldPath\":\"status.podIP\"}}}],\"image\":\"kvs:1\",\"livenessProbe\":{\"failureThreshold\":6,\"httpGet\":{\"path\":\"/livez\",\"port\":\"client\",\"scheme\":\"HTTP\"},\"periodSeconds\":10,\"timeoutSeconds\":5},\"name\":\"kvs\",\"ports\":[{\"containerPort\":8080,\"name\":\"client\",\"protocol\":\"TCP\"},{\"containerPort\":9080,\"name\":\"peer\",\"protocol\":\"TCP\"},{\"containerPort\":9080,\"name\":\"gossip\",\"protocol\":\"UDP\"}],\"readinessProbe\":{\"failureThreshold\":1,\"httpGet\":{\"path\":\"/readyz\",\"port\":\"client\",\"scheme\":\"HTTP\"},\"periodSeconds\":2,\"timeoutSeconds\":3},\"securityContext\":{\"allowPrivilegeEscalation\":false,\"capabilities\":{\"drop\":[\"ALL\"]},\"readOnlyRootFilesystem\":true},\"startupProbe\":{\"failureThreshold\":604800,\"httpGet\":{\"path\":\"/livez\",\"port\":\"client\",\"scheme\":\"HTTP\"},\"periodSeconds\":1},\"terminationMessagePolicy\":\"FallbackToLogsOnError\",\"volumeMounts\":[{\"mountPath\":\"/data\",\"name\":\"data\"},{\"mountPath\":\"/etc/kvs/config\",\"name\":\"config\",\"readOnly\":true},{\"mountPath\":\"/etc/kvs/live\",\"name\":\"live\",\"readOnly\":true},{\"mountPath\":\"/etc/kvs/identity\",\"name\":\"identity\",\"readOnly\":true}]}],\"enableServiceLinks\":false,\"securityContext\":{\"fsGroup\":65532,\"fsGroupChangePolicy\":\"OnRootMismatch\",\"runAsGroup\":65532,\"runAsNonRoot\":true,\"runAsUser\":65532,\"seccompProfile\":{\"type\":\"RuntimeDefault\"}},\"serviceAccountName\":\"db\",\"terminationGracePeriodSeconds\":30,\"topologySpreadConstraints\":[{\"labelSelector\":{\"matchLabels\":{\"app.kubernetes.io/component\":\"node\",\"app.kubernetes.io/instance\":\"db\",\"app.kubernetes.io/name\":\"kvs\"}},\"maxSkew\":1,\"topologyKey\":\"kubernetes.io/hostname\",\"whenUnsatisfiable\":\"ScheduleAnyway\"},{\"labelSelector\":{\"matchLabels\":{\"app.kubernetes.io/component\":\"node\",\"app.kubernetes.io/instance\":\"db\",\"app.kubernetes.io/name\":\"kvs\"}},\"maxSkew\":1,\"topologyKey\":\"topology.kubernetes.io/zone\",\"whenUnsatisfiable\":\"ScheduleAnyway\"}],\"volumes\":[{\"configMap\":{\"name\":\"db-config-be2125f99a\"},\"name\":\"config\"},{\"configMap\":{\"name\":\"db-live\",\"optional\":true},\"name\":\"live\"},{\"name\":\"identity\",\"secret\":{\"defaultMode\":288,\"secretName\":\"db-identity\"}}]}}"
+    hash: c5238339aa
+    pod.json: "{\"metadata\":{\"annotations\":{\"kubectl.kubernetes.io/default-container\":\"kvs\"},\"labels\":{\"app.kubernetes.io/component\":\"node\",\"app.kubernetes.io/instance\":\"db\",\"app.kubernetes.io/managed-by\":\"kvs-operator\",\"app.kubernetes.io/name\":\"kvs\"}},\"spec\":{\"automountServiceAccountToken\":false,\"containers\":[{\"args\":[\"run\",\"/etc/kvs/config/config.yaml\",\"--live\",\"/etc/kvs/live/live.yaml\"],\"env\":[{\"name\":\"KVS__NODE_ID\",\"valueFrom\":{\"fieldRef\":{\"apiVersion\":\"v1\",\"fieldPath\":\"metadata.name\"}}},{\"name\":\"KVS__ADVERTISE_ADDRESS\",\"valueFrom\":{\"fieldRef\":{\"apiVersion\":\"v1\",\"fieldPath\":\"status.podIP\"}}},{\"name\":\"KVS_ALLOW_PLAIN_HTTP\",\"value\":\"false\"}],\"image\":\"kvs:1\",\"livenessProbe\":{\"failureThreshold\":6,\"httpGet\":{\"path\":\"/livez\",\"port\":\"client\",\"scheme\":\"HTTP\"},\"periodSeconds\":10,\"timeoutSeconds\":5},\"name\":\"kvs\",\"ports\":[{\"containerPort\":8080,\"name\":\"client\",\"protocol\":\"TCP\"},{\"containerPort\":9080,\"name\":\"peer\",\"protocol\":\"TCP\"},{\"containerPort\":9080,\"name\":\"gossip\",\"protocol\":\"UDP\"}],\"readinessProbe\":{\"failureThreshold\":1,\"httpGet\":{\"path\":\"/readyz\",\"port\":\"client\",\"scheme\":\"HTTP\"},\"periodSeconds\":2,\"timeoutSeconds\":3},\"securityContext\":{\"allowPrivilegeEscalation\":false,\"capabilities\":{\"drop\":[\"ALL\"]},\"readOnlyRootFilesystem\":true},\"startupProbe\":{\"failureThreshold\":604800,\"httpGet\":{\"path\":\"/livez\",\"port\":\"client\",\"scheme\":\"HTTP\"},\"periodSeconds\":1},\"terminationMessagePolicy\":\"FallbackToLogsOnError\",\"volumeMounts\":[{\"mountPath\":\"/data\",\"name\":\"data\"},{\"mountPath\":\"/etc/kvs/config\",\"name\":\"config\",\"readOnly\":true},{\"mountPath\":\"/etc/kvs/live\",\"name\":\"live\",\"readOnly\":true},{\"mountPath\":\"/etc/kvs/identity\",\"name\":\"identity\",\"readOnly\":true}]}],\"enableServiceLinks\":false,\"securityContext\":{\"fsGroup\":65532,\"fsGroupChangePolicy\":\"OnRootMismatch\",\"runAsGroup\":65532,\"runAsNonRoot\":true,\"runAsUser\":65532,\"seccompProfile\":{\"type\":\"RuntimeDefault\"}},\"serviceAccountName\":\"db\",\"terminationGracePeriodSeconds\":30,\"topologySpreadConstraints\":[{\"labelSelector\":{\"matchLabels\":{\"app.kubernetes.io/component\":\"node\",\"app.kubernetes.io/instance\":\"db\",\"app.kubernetes.io/name\":\"kvs\"}},\"maxSkew\":1,\"topologyKey\":\"kubernetes.io/hostname\",\"whenUnsatisfiable\":\"ScheduleAnyway\"},{\"labelSelector\":{\"matchLabels\":{\"app.kubernetes.io/component\":\"node\",\"app.kubernetes.io/instance\":\"db\",\"app.kubernetes.io/name\":\"kvs\"}},\"maxSkew\":1,\"topologyKey\":\"topology.kubernetes.io/zone\",\"whenUnsatisfiable\":\"ScheduleAnyway\"}],\"volumes\":[{\"configMap\":{\"name\":\"db-config-be2125f99a\"},\"name\":\"config\"},{\"configMap\":{\"name\":\"db-live\",\"optional\":true},\"name\":\"live\"},{\"name\":\"identity\",\"secret\":{\"defaultMode\":288,\"secretName\":\"db-identity\"}}]}}"
   kind: ConfigMap
   metadata:
     labels:
@@ -270,7 +270,7 @@
   kind: StatefulSet
   metadata:
     annotations:
-      kvs.kalzu.dev/template: ff9e28efda
+      kvs.kalzu.dev/template: c5238339aa
     labels:
       app.kubernetes.io/component: node
       app.kubernetes.io/instance: db
@@ -326,6 +326,8 @@
               fieldRef:
                 apiVersion: v1
                 fieldPath: status.podIP
+          - name: KVS_ALLOW_PLAIN_HTTP
+            value: "false"
           image: kvs:1
           livenessProbe:
             failureThreshold: 6
