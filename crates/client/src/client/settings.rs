@@ -7,7 +7,7 @@ mod setting;
 
 use std::borrow::Cow;
 use std::fmt;
-use std::net::Ipv6Addr;
+use std::net::{IpAddr, Ipv6Addr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -109,7 +109,8 @@ impl Client {
     }
 }
 
-/// Completes an address without a scheme, such as `db1`, to a URL.
+/// Completes an address without a scheme, such as `db1`, to a URL. That has TLS unless it leads to this machine, since a node
+/// can refuse plain HTTP only after the token has crossed the network.
 pub fn with_scheme(server: &str) -> Cow<'_, str> {
     if server.contains("://") {
         return Cow::Borrowed(server);
@@ -119,7 +120,11 @@ pub fn with_scheme(server: &str) -> Cow<'_, str> {
     let host = if is_bare_v6 { format!("[{host}]") } else { host.to_owned() };
     let has_port = host.rsplit_once(':').is_some_and(|(_, port)| !port.ends_with(']'));
     let port = if has_port { String::new() } else { format!(":{DEFAULT_PORT}") };
-    Cow::Owned(format!("http://{host}{port}{path}"))
+    let address = format!("{host}{port}");
+    let name = address.rsplit_once(':').map_or_default(|(name, _)| name.trim_matches(['[', ']']));
+    let is_local = name.eq_ignore_ascii_case("localhost")
+        || name.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+    Cow::Owned(format!("{}://{address}{path}", if is_local { "http" } else { "https" }))
 }
 
 /// Parses addresses that are separated by commas. There is at least one.
@@ -159,8 +164,11 @@ mod tests {
     #[test]
     fn scheme_and_port_of_an_address_are_optional() {
         for (given, url) in [
-            ("db1", "http://db1:8080"),
-            ("db1:81", "http://db1:81"),
+            ("db1", "https://db1:8080"),
+            ("db1:81", "https://db1:81"),
+            ("10.0.0.1", "https://10.0.0.1:8080"),
+            ("fd00::1", "https://[fd00::1]:8080"),
+            ("localhost.example.org", "https://localhost.example.org:8080"),
             ("localhost:81", "http://localhost:81"),
             ("127.0.0.1:81/kvs", "http://127.0.0.1:81/kvs"),
             ("::1", "http://[::1]:8080"),

@@ -100,14 +100,14 @@ impl Remote {
         Ok(urls.map(|urls| urls.iter().map(address_of).collect()))
     }
 
-    /// The addresses in a list of servers, with TLS where the Secret has it so.
+    /// The addresses in a list of servers, with the scheme that the Secret has for them.
     pub(super) fn named_addresses(
         &self,
         servers: &str,
         environment: &Environment,
     ) -> Result<Vec<Address>, Failure> {
         let (own, home) = (self.recipients(environment)?, environment.home.as_deref());
-        let address = |server| match own.as_ref().and_then(|own| own.secured(server)) {
+        let address = |server| match own.as_ref().and_then(|own| own.resolve(server)) {
             Some(url) => Ok(address_of(&url)),
             None => Address::parse(server, home),
         };

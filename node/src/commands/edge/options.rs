@@ -3,7 +3,6 @@
 use std::path::Path;
 
 use kvs_cli::cluster::file::protect_redirected_output;
-use kvs_cli::login::is_exposed;
 use kvs_cli::remote::{Authorities, Remote};
 use kvs_cli::{CommandResult, Failure, output};
 use kvs_client::{Client, with_scheme};
@@ -29,23 +28,15 @@ pub(super) fn addresses(given: &[String]) -> Result<Vec<String>, Failure> {
 
 /// The route for the addresses of `--hub`, and for the authorities that the user has chosen, if any.
 ///
-/// An address with the port of a member leads to the node itself, so it gets the store's own CA, and TLS unless it asks for
-/// plain HTTP. Any other port is taken for that of a proxy, which has a certificate of its own.
+/// An address with the port of a member leads to the node itself, so it gets the store's own CA. Any other port is taken
+/// for that of a proxy, which has a certificate of its own.
 pub(super) async fn route(
     given: &[String],
     ca: Option<String>,
     client: &Client,
 ) -> Result<Route, Failure> {
     let hub = addresses(given)?;
-    let with_tls = |(url, given): (&String, &String)| {
-        if url != given && is_exposed(url) {
-            url.replacen("http:", "https:", 1)
-        } else {
-            url.clone()
-        }
-    };
-    let secured: Vec<String> = hub.iter().zip(given).map(with_tls).collect();
-    if !secured.iter().any(|url| url.starts_with("https:")) {
+    if !hub.iter().any(|url| url.starts_with("https:")) {
         return Ok(Route { hub, ca });
     }
     // The right to manage edges does not include that to list members, if the list is not public.
@@ -54,11 +45,8 @@ pub(super) async fn route(
         let port = Url::parse(url).ok().and_then(|url| url.port_or_known_default());
         port.is_some_and(|port| members.iter().any(|at| at.address.ends_with(&format!(":{port}"))))
     };
-    let own = if secured.iter().all(is_of_member) { client.ca().await? } else { None };
-    Ok(match own {
-        Some(own) => Route { hub: secured, ca: ca.or(Some(own)) },
-        None => Route { hub, ca },
-    })
+    let own = if hub.iter().all(is_of_member) { client.ca().await? } else { None };
+    Ok(Route { hub, ca: ca.or(own) })
 }
 
 /// Those of the file, or else those with which this command verifies the hub.

@@ -11,6 +11,8 @@ use crate::{ClientError, Endpoint};
 #[derive(Debug)]
 pub(in crate::client) struct Connector {
     servers: Setting<Vec<Url>>,
+    /// The servers as the program has written them, unless they are those of the Secret.
+    named: Vec<String>,
     token: Setting<String>,
     /// It has a value only if the servers are named apart from the Secret.
     recipients: Setting<Recipients>,
@@ -39,6 +41,11 @@ impl Connector {
         let token_secret = (!has_credentials).then_some(&secret);
         Ok(Self {
             recipients: Setting::recipients(list.is_some().then_some(&secret))?,
+            named: list
+                .iter()
+                .flat_map(|list| list.split(','))
+                .map(|it| it.trim().into())
+                .collect(),
             limits_token: !has_credentials,
             trusts_system: list.is_some() && ca.is_none(),
             token: match token {
@@ -81,8 +88,9 @@ impl Connector {
         self.http = Some(http.clone());
         let token = self.token.value().map(String::as_str);
         let own = self.recipients.value();
-        let endpoint = |url: &Url| {
-            let url = own.and_then(|own| own.secured(url.as_str())).unwrap_or_else(|| url.clone());
+        let endpoint = |(at, url): (usize, &Url)| {
+            let url =
+                own.and_then(|own| own.resolve(self.named.get(at)?)).unwrap_or_else(|| url.clone());
             let is_other = self.limits_token && own.is_some_and(|own| !own.include(url.as_str()));
             let (token, advice) = match token {
                 Some(_) if is_other => (None, Some(Recipients::ADVICE)),
@@ -91,7 +99,7 @@ impl Connector {
             let client = Client::with_transport(url.as_str(), token, http.clone())?;
             Ok(Endpoint::of(client.with_token_advice(advice)))
         };
-        urls.iter().map(endpoint).collect()
+        urls.iter().enumerate().map(endpoint).collect()
     }
 
     fn new_http(&self, urls: &[Url]) -> Result<Transport, ClientError> {

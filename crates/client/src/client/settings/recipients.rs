@@ -22,22 +22,23 @@ impl Recipients {
 
     /// Whether the server has the host, port and path of one of the addresses, and uses TLS if that does.
     pub fn include(&self, server: &str) -> bool {
-        let is_own = |url: &Url| self.0.iter().any(|own| own == url || with_tls(own) == *url);
+        let is_own = |url: &Url| self.0.iter().any(|own| own == url || with("https", own) == *url);
         parse_urls(server).is_ok_and(|urls| urls.iter().all(is_own))
     }
 
-    /// The address that replaces a server of plain HTTP, if it differs only in its scheme. So a program keeps its token when
-    /// its Secret changes to TLS, and does not send it in clear.
-    pub fn secured(&self, server: &str) -> Option<Url> {
-        let url = parse_urls(server).ok()?.pop().filter(|url| url.scheme() == "http")?;
-        Some(with_tls(&url)).filter(|url| self.0.contains(url))
+    /// The address that stands for a server which differs at most in its scheme. So a program keeps its token when its
+    /// Secret changes to TLS, and does not send it in clear. A server with `https://` never loses TLS.
+    pub fn resolve(&self, server: &str) -> Option<Url> {
+        let url = parse_urls(server).ok()?.pop()?;
+        let plain = (!server.contains("://")).then(|| with("http", &url));
+        [Some(with("https", &url)), plain].into_iter().flatten().find(|url| self.0.contains(url))
     }
 }
 
-fn with_tls(url: &Url) -> Url {
+fn with(scheme: &str, url: &Url) -> Url {
     let mut url = url.clone();
     // This cannot fail between `http` and `https`.
-    let _ = url.set_scheme("https");
+    let _ = url.set_scheme(scheme);
     url
 }
 
@@ -47,7 +48,7 @@ mod tests {
 
     #[test]
     fn only_the_same_address_is_a_recipient() {
-        let recipients = Recipients(parse_urls("https://db/kvs,db2").unwrap());
+        let recipients = Recipients(parse_urls("https://db/kvs,http://db2:8080").unwrap());
         for server in [
             "https://db/kvs",
             "https://DB:443/kvs/",
@@ -71,13 +72,14 @@ mod tests {
     }
 
     #[test]
-    fn only_the_same_address_is_secured() {
-        let recipients = Recipients(parse_urls("https://db:8080,db2").unwrap());
+    fn only_the_same_address_takes_the_scheme_of_the_secret() {
+        let recipients = Recipients(parse_urls("https://db:8080,http://db2:8080").unwrap());
         for server in ["db", "http://DB:8080/"] {
-            assert_eq!(recipients.secured(server).unwrap().as_str(), "https://db:8080/");
+            assert_eq!(recipients.resolve(server).unwrap().as_str(), "https://db:8080/");
         }
-        for server in ["https://db:8080", "db:8081", "db/kvs", "db2", "db3", "unix:db"] {
-            assert_eq!(recipients.secured(server), None, "{server}");
+        assert_eq!(recipients.resolve("db2").unwrap().as_str(), "http://db2:8080/");
+        for server in ["https://db2:8080", "db:8081", "db/kvs", "db3", "unix:db"] {
+            assert_eq!(recipients.resolve(server), None, "{server}");
         }
     }
 }
