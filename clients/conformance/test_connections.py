@@ -2,9 +2,11 @@
 
 import contextlib
 import socket
+import socketserver
 import ssl
 import subprocess
-from collections.abc import Callable
+import threading
+from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
 
@@ -26,11 +28,29 @@ def names(tmp_path):
         yield names
 
 
+@pytest.fixture
+def plain_port() -> Iterator[int]:
+    """The port of a server that responds to a handshake as a node of 0.5 without TLS does."""
+
+    class Refusal(socketserver.StreamRequestHandler):
+        def handle(self) -> None:
+            with contextlib.suppress(OSError):
+                self.rfile.read(1)
+                self.wfile.write(b"HTTP/1.1 400 Bad Request\r\ncontent-length: 0\r\n\r\n")
+                self.rfile.read()
+
+    with socketserver.ThreadingTCPServer((HOST, 0), Refusal) as server:
+        server.daemon_threads = True
+        threading.Thread(target=server.serve_forever, args=[0.05], daemon=True).start()
+        yield server.server_address[1]
+        server.shutdown()
+
+
 @complete_only
 def test_a_slow_lookup_does_not_prevent_a_connection(connect, cluster, names, key):
     cluster.put(f"{key}/a", 1)
     # A lookup takes longer than a library waits for a frozen node, or for a heartbeat.
-    settings = {"server": f"db.test:{cluster.nodes[0].port}", "wrapper": names.wrapper(delay=7), "timeout": 30}
+    settings = {"server": f"http://db.test:{cluster.nodes[0].port}", "wrapper": names.wrapper(delay=7), "timeout": 30}
     reader, writer, follower = (connect(**settings) for _ in range(3))
     reader.send("get", f"{key}/a")
     writer.send("put", f"{key}/b", value=2, if_absent=True)
@@ -54,6 +74,19 @@ def test_the_authority_of_the_store_vouches_for_any_name_of_a_node(
         strict.wrap_socket(socket.create_connection((HOST, cluster.nodes[0].port)), server_hostname=host).close()
 
 
+def test_an_address_without_a_scheme_has_tls_unless_the_secret_has_it_without(
+    connect: Callable[..., Library], cluster: Cluster, names: NameServers, plain_port: int, key: str, tmp_path: Path
+) -> None:
+    node = f"db.test:{cluster.nodes[0].port}"
+    client = connect(server=node, secret_dir=tmp_path, wrapper=names.wrapper(), timeout=5)
+    fails_at_timeout("(?s)certificate.*`kvs ca`", partial(client.reach, key, "get"))
+    (tmp_path / "url").write_text(f"http://{node}")
+    client.reach(key)
+    # Only the Secret's own address loses TLS.
+    client = connect(server=f"db.test:{plain_port}", secret_dir=tmp_path, wrapper=names.wrapper(), timeout=1)
+    fails_at_timeout("(?s)does not use TLS.*with http://", partial(client.reach, key, "get"))
+
+
 def test_no_proxy_excepts_names(connect, cluster, proxy, names, key):
     port = cluster.nodes[1].port
     for entry, uses_proxy in [
@@ -68,7 +101,7 @@ def test_no_proxy_excepts_names(connect, cluster, proxy, names, key):
     ]:
         proxy.requests.clear()
         environment = USE_PROXY | {"http_proxy": proxy.url, "no_proxy": entry}
-        client = connect(server=f"db.shop.test:{port}", environment=environment, wrapper=names.wrapper())
+        client = connect(server=f"http://db.shop.test:{port}", environment=environment, wrapper=names.wrapper())
         client.reach(key)
         assert proxy.count(client.method) == uses_proxy, entry
         proxy.requests.clear()
@@ -88,7 +121,7 @@ def test_no_proxy_excepts_addresses_and_networks(connect, cluster, proxy, key):
     ]:
         proxy.requests.clear()
         environment = USE_PROXY | {"HTTP_PROXY": proxy.url, "NO_PROXY": entry}
-        client = connect(server=f"0.0.0.0:{direct.port}", environment=environment)
+        client = connect(server=f"http://0.0.0.0:{direct.port}", environment=environment)
         client.reach(key)
         assert proxy.count(client.method) == uses_proxy, entry
         client.kill()
@@ -97,14 +130,14 @@ def test_no_proxy_excepts_addresses_and_networks(connect, cluster, proxy, key):
 
 def test_loopback_is_reached_directly_beside_other_servers(connect, cluster, proxy, key):
     environment = USE_PROXY | {"HTTP_PROXY": proxy.url}
-    connect(server=f"{cluster.nodes[0].url},db.test", environment=environment).reach(key)
+    connect(server=f"{cluster.nodes[0].url},http://db.test:8080", environment=environment).reach(key)
     assert proxy.requests == []
 
 
 def test_a_failing_proxy_is_named_without_its_password(connect, key):
     address = f"{HOST}:{next(PORTS)}"
     client = connect(
-        server="db.test", environment=USE_PROXY | {"HTTP_PROXY": f"http://ann:hunter2@{address}"}, timeout=2
+        server="http://db.test:8080", environment=USE_PROXY | {"HTTP_PROXY": f"http://ann:hunter2@{address}"}, timeout=2
     )
     assert "hunter2" not in fails_at_timeout(f"(?s)^Unavailable(?=.*proxy).*{address}", lambda: client.reach(key))
 
@@ -115,7 +148,7 @@ def test_an_invalid_proxy_is_neither_bypassed_nor_shown(connect, cluster, names,
     environment = USE_PROXY | {"HTTP_PROXY": "http://" + address.format(f"{HOST}:{next(PORTS)}")}
     # Otherwise, Node.js itself refuses to start, and the library is never asked.
     environment["NODE_OPTIONS"] = "--no-use-env-proxy"
-    settings = {"server": f"db.test:{cluster.nodes[0].port}", "wrapper": names.wrapper(), "timeout": 2}
+    settings = {"server": f"http://db.test:{cluster.nodes[0].port}", "wrapper": names.wrapper(), "timeout": 2}
     with fails("(?is)^(?!.*ter2)(?!.*ann:12).*HTTP_PROXY"):
         connect(environment=environment, **settings).reach(key)
 

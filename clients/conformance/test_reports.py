@@ -98,6 +98,6 @@ def test_a_silent_first_address_of_a_name_does_not_make_a_start_fall_back(
         socket.create_connection((HOST, port)),
         closing(NameServers(tmp_path, (HOST, SECOND_HOST))) as names,
     ):
-        client = connect(server=f"db.test:{port}", wrapper=names.wrapper())
+        client = connect(server=f"http://db.test:{port}", wrapper=names.wrapper())
         client.live(key, defaults={"a": "default"})
         assert client.values() == {"a": "stored"}

@@ -79,7 +79,7 @@ def test_a_slow_lookup_does_not_prevent_a_start(connect: Connect, cluster: Clust
     cluster.put(f"{key}/a", 1)
     with contextlib.closing(NameServers(tmp_path)) as names:
         # A lookup takes longer than a library waits for a heartbeat.
-        client = connect(server=f"db.test:{cluster.nodes[0].port}", wrapper=names.wrapper(delay=7), timeout=30)
+        client = connect(server=f"http://db.test:{cluster.nodes[0].port}", wrapper=names.wrapper(delay=7), timeout=30)
         client.live(key)
         assert client.values() == {"a": 1}
 

@@ -40,7 +40,8 @@ import dns from "node:dns";
 import { Client } from "./typescript/dist/index.js";
 const { hostname, port } = new URL(process.env.KVS_SERVER);
 dns.lookup = (name, options, done) => done(null, ["SILENT", hostname].map((address) => ({ address, family: 4 })));
-const config = await new Client({ servers: `db.test:${port}` }).live(process.argv[1], { defaults: { a: "default" } });
+const client = new Client({ servers: `http://db.test:${port}` });
+const config = await client.live(process.argv[1], { defaults: { a: "default" } });
 await config.close();
 assert.equal(config.get("a"), "stored");
 """

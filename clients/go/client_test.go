@@ -11,7 +11,9 @@ import (
 
 func TestSchemeAndPortAreOptional(t *testing.T) {
 	for given, want := range map[string]string{
-		"db1": "http://db1:8080", "db1:80/kvs/": "http://db1:80/kvs", "[::1]": "http://[::1]:8080", "https://db1": "https://db1",
+		"db1": "https://db1:8080", "db1:80/kvs/": "https://db1:80/kvs", "https://db1": "https://db1", "http://db1": "http://db1",
+		"[::1]": "http://[::1]:8080", "LocalHost:1": "http://LocalHost:1", "127.9.0.1": "http://127.9.0.1:8080",
+		"10.0.0.1": "https://10.0.0.1:8080", "localhost.test": "https://localhost.test:8080", "127.0.0.1.test": "https://127.0.0.1.test:8080",
 	} {
 		if got, err := baseURL(given); got != want {
 			t.Errorf("%s: got %q (%v), want %q", given, got, err, want)

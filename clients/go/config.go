@@ -19,7 +19,8 @@ import (
 // KVS_SECRET_URL, KVS_SECRET_TOKEN and KVS_SECRET_CA. All files are read again before each attempt of a request.
 // The token of the Secret is sent only to the addresses that it came with.
 type Config struct {
-	// Servers are addresses of one cluster, such as "db1:8080" or "https://db1" (KVS_SERVER).
+	// Servers are addresses of one cluster, such as "db1:8080" or "https://db1" (KVS_SERVER). One without a scheme
+	// uses TLS, except on loopback.
 	Servers []string
 	// Token authenticates the client (KVS_TOKEN).
 	Token string
@@ -64,6 +65,10 @@ func baseURL(server string) (string, error) {
 	if text != server && u.Port() == "" {
 		u.Host = net.JoinHostPort(u.Hostname(), "8080")
 	}
+	// A node can refuse plain HTTP only after the token has crossed the network.
+	if text != server && !strings.EqualFold(u.Hostname(), "localhost") && !net.ParseIP(u.Hostname()).IsLoopback() {
+		u.Scheme = "https"
+	}
 	return strings.TrimRight(u.String(), "/"), nil
 }
 
@@ -77,7 +82,7 @@ var lineBreaks = regexp.MustCompile(`,?\s*\n\s*`)
 func parseServers(text string) ([]string, error) {
 	text = lineBreaks.ReplaceAllString(text, ",")
 	for _, server := range strings.Split(text, ",") {
-		// The beginning of a half-written `https://db` would pass for the name of a host without TLS.
+		// The beginning of a half-written `https://db` would pass for the name of a host.
 		if server = strings.TrimSpace(server); strings.HasPrefix("http://", server) || strings.HasPrefix("https://", server) {
 			return nil, errors.New("has no complete address")
 		}

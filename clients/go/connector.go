@@ -34,9 +34,11 @@ func (c *connection) withholdsToken(node int) bool {
 }
 
 // withTLS returns the address with the scheme https.
-func withTLS(url string) string {
+func withTLS(url string) string { return withScheme("https", url) }
+
+func withScheme(scheme, url string) string {
 	_, rest, _ := strings.Cut(url, "://")
-	return "https://" + rest
+	return scheme + "://" + rest
 }
 
 // url tolerates that the list has become shorter since the caller chose the node.
@@ -48,6 +50,8 @@ type connector struct {
 
 	// The servers that the program or KVS_SERVER names, or nil.
 	named []string
+	// Whether each of the named servers was written with a scheme.
+	hasScheme []bool
 	// Whether the token is that of the Secret, although the servers are named.
 	limitsToken bool
 
@@ -86,6 +90,9 @@ func (c *connector) openServers(config Config, secret *secret) (err error) {
 		if c.named, err = baseURLs(list); err != nil {
 			return err
 		}
+		for server := range strings.SplitSeq(list, ",") {
+			c.hasScheme = append(c.hasScheme, strings.Contains(server, "://"))
+		}
 	}
 	if variable != "" {
 		// An invalid list has no addresses.
@@ -123,6 +130,7 @@ func (c *connector) openToken(config Config, secret *secret, hasCert bool) error
 }
 
 // urls returns the servers to use. A named one gets TLS if the Secret has it so, which keeps the token from going out in clear.
+// One without a scheme also follows the Secret to plain HTTP.
 func (c *connector) urls() []string {
 	if c.named == nil && c.addresses.value == nil {
 		return []string{defaultServer}
@@ -133,6 +141,8 @@ func (c *connector) urls() []string {
 	for i, url := range urls {
 		if slices.Contains(c.addresses.value, withTLS(url)) {
 			urls[i] = withTLS(url)
+		} else if plain := withScheme("http", url); !c.hasScheme[i] && slices.Contains(c.addresses.value, plain) {
+			urls[i] = plain
 		}
 	}
 	return urls

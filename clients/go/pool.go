@@ -44,6 +44,20 @@ func newPool(authorities *x509.CertPool, certificates []tls.Certificate) *pool {
 	return p
 }
 
+// explainTLS adds the remedy to a failed handshake with a node.
+func explainTLS(err error) error {
+	if network, ok := errors.AsType[*net.OpError](err); ok && network.Op == "proxyconnect" {
+		return err
+	}
+	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
+		return fmt.Errorf("%w: %s", err, plainAdvice)
+	}
+	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
+		return fmt.Errorf("%w; %s", err, authorityAdvice)
+	}
+	return explainAlert(err)
+}
+
 // explainAlert marks the TLS alerts with which a node refuses a client certificate. With TLS 1.3, they arrive only after the
 // request was sent. The type of alerts is not exported, so only their text tells them apart.
 func explainAlert(err error) error {

@@ -27,6 +27,10 @@ const (
 		"use that address, or name the token in KVS_TOKEN_FILE or KVS_TOKEN"
 
 	certificateAdvice = "the node does not accept the authority or the key type of the client certificate"
+
+	plainAdvice = "the server does not use TLS; if it is a node of 0.5 or allows plain HTTP, begin its address with http://"
+
+	authorityAdvice = "name the file of its CA in KVS_CA (on a node, `kvs ca` prints the store's CA)"
 )
 
 // How long a node that is cut off is used before another one is tried.
@@ -262,7 +266,7 @@ func (t *transport) open(ctx context.Context, node int, r request, session []str
 	}
 	response, err := connection.http.RoundTrip(out)
 	if err != nil {
-		return nil, fmt.Errorf("no response from %s%s: %w", connection.url(node), throughProxy(out), explainAlert(err))
+		return nil, fmt.Errorf("no response from %s%s: %w", connection.url(node), throughProxy(out), explainTLS(err))
 	}
 	return response, nil
 }

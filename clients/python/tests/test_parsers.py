@@ -113,5 +113,9 @@ def test_a_tree_of_keys_is_the_same_as_one_document(document, defaults):
 
 
 def test_scheme_and_port_are_optional():
-    urls = ["http://db1:8080", "http://db1:80/kvs", "http://[::1]:8080", "https://db1"]
-    assert base_urls("db1, db1:80/kvs/,[::1],https://db1") == urls
+    urls = ["https://db1:8080", "https://db1:80/kvs", "http://db1", "https://db1"]
+    assert base_urls("db1, db1:80/kvs/,http://db1,https://db1") == urls
+    for host in "[::1]", "LocalHost", "127.9.0.1":
+        assert base_urls(host) == [f"http://{host}:8080"]
+    for host in "[fd00::1]", "10.0.0.1", "localhost.test", "127.0.0.1.test":
+        assert base_urls(host) == [f"https://{host}:8080"]

@@ -24,6 +24,9 @@ export function platform(settings: Settings): Platform {
   const [secret, certFile] = [findSecret(), settings.cert || env.KVS_CERT || undefined];
   const list = settings.servers?.length ? settings.servers : env.KVS_SERVER;
   const [named, caFile] = [list ? baseUrls(list) : undefined, settings.ca || env.KVS_CA];
+  const hasScheme = String(list)
+    .split(",")
+    .map((server) => server.includes("://"));
   const given =
     settings.token || settings.tokenFile ? settings : { token: env.KVS_TOKEN, tokenFile: env.KVS_TOKEN_FILE };
   const tokenOrigin = given.tokenFile || (certFile ? undefined : secret("token"));
@@ -40,9 +43,8 @@ export function platform(settings: Settings): Platform {
   const newPool = () => new Pool({ ca: trusted(), cert: cert.value, key: cert.value }, proxies, resolver);
   let pool = newPool();
   return {
-    // A named server gets TLS if the Secret has it so, which keeps the token from going out in clear.
     get servers() {
-      return named?.map((url) => (addresses.value?.includes(withTls(url)) ? withTls(url) : url)) ?? addresses.value;
+      return named?.map((url, at) => resolve(url, !!hasScheme[at], addresses.value)) ?? addresses.value;
     },
     token: given.token || (() => token.value ?? ""),
     get isTokenFromVariable() {
@@ -71,6 +73,16 @@ export function platform(settings: Settings): Platform {
   };
 }
 
+/**
+ * A named server gets TLS if the Secret has it so, which keeps the token from going out in clear. One without a scheme
+ * also follows the Secret to plain HTTP.
+ */
+function resolve(url: string, hasScheme: boolean, addresses: string[] = []): string {
+  if (addresses.includes(withTls(url))) return withTls(url);
+  const plain = url.replace(/^https:/, "http:");
+  return !hasScheme && addresses.includes(plain) ? plain : url;
+}
+
 function withTls(url: string): string {
   return url.replace(/^http:/, "https:");
 }
@@ -87,7 +99,7 @@ function validUrls(list: string): string[] {
 function parseServers(lines: string, source: string): string[] {
   const filled = lines.split("\n").filter((line) => line.trim());
   const text = filled.map((line) => line.trim().replace(/,$/, "")).join(",");
-  // The beginning of a half-written `https://db` would pass for the name of a host without TLS.
+  // The beginning of a half-written `https://db` would pass for the name of a host.
   const isCut = (server: string) => ["http://", "https://"].some((scheme) => scheme.startsWith(server.trim()));
   if (text.split(",").some(isCut)) throw new KvsError(`${source} has no complete address`);
   try {

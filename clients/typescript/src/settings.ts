@@ -7,7 +7,10 @@ import { KvsError } from "./errors.js";
  * Browsers have neither variables nor files.
  */
 export interface Settings {
-  /** Addresses of one cluster, such as "db1:8080" or "https://db1" (KVS_SERVER). */
+  /**
+   * Addresses of one cluster, such as "db1:8080" or "https://db1" (KVS_SERVER). One without a scheme uses TLS, except on
+   * loopback.
+   */
   servers?: string | readonly string[];
   /** Authenticates the client (KVS_TOKEN). A function is called for each request. */
   token?: string | (() => string);
@@ -83,9 +86,15 @@ export function baseUrls(servers: Settings["servers"]): string[] {
 
 function baseUrl(server: string): string {
   const withPort = (host: string) => (/:\d+$/.test(host) ? host : `${host}:8080`);
-  const url = server.includes("://") ? server : `http://${server.replace(/^[^/]*/, withPort)}`;
+  const url = server.includes("://") ? server : withScheme(server.replace(/^[^/]*/, withPort));
   if (/^https?:\/\/[^?#@]+$/.test(url) && parseUrl(url)) return url.replace(/\/+$/, "");
   throw new KvsError(`"${server}" is not an address such as db1:8080 or https://db1`);
+}
+
+/** Only loopback gets plain HTTP, since a node can refuse that only after the token has crossed the network. */
+function withScheme(address: string): string {
+  const host = parseUrl(`http://${address}`)?.hostname ?? "";
+  return `${/^(localhost|127(\.\d+){3}|\[::1])$/.test(host) ? "http" : "https"}://${address}`;
 }
 
 export function checkedToken(text: string, source: string): string {

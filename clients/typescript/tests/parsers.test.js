@@ -58,6 +58,9 @@ test("what JSON cannot express is not written as null", () => {
 });
 
 test("scheme and port are optional", () => {
-  const urls = ["http://db1:8080", "http://db1:80/kvs", "http://[::1]:8080", "https://db1"];
-  assert.deepEqual(baseUrls("db1, db1:80/kvs/,[::1],https://db1"), urls);
+  const urls = ["https://db1:8080", "https://db1:80/kvs", "http://db1", "https://db1"];
+  assert.deepEqual(baseUrls("db1, db1:80/kvs/,http://db1,https://db1"), urls);
+  for (const host of ["[::1]", "LocalHost", "127.9.0.1"]) assert.deepEqual(baseUrls(host), [`http://${host}:8080`]);
+  for (const host of ["[fd00::1]", "10.0.0.1", "localhost.test", "127.0.0.1.test"])
+    assert.deepEqual(baseUrls(host), [`https://${host}:8080`]);
 });

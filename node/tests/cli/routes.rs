@@ -28,7 +28,7 @@ fn a_proxy_that_fails_or_refuses_is_named_without_its_password() {
         request
     });
     for proxy in proxies {
-        let mut get = machine.kvs(["get", "a", "--server", "db.test"]);
+        let mut get = machine.kvs(["get", "a", "--server", "http://db.test:8080"]);
         let failed = get.envs(variables(&proxy, "")).assert().failure();
         one_line(&failed, [&format!("through the proxy http://{proxy}")]);
         assert!(!stderr(&failed).contains("hunter2"));
@@ -43,12 +43,13 @@ fn loopback_and_the_exceptions_are_reached_without_the_proxy() {
     let url = machine.start_with("node", &format!("{LOCALHOST}{NO_AUTH}"));
     let port = url.rsplit(':').next().unwrap();
     // This address leads to 127.0.0.1, but is no loopback address.
-    let other = format!("0.0.0.0:{port}");
+    let host = format!("0.0.0.0:{port}");
+    let other = format!("http://{host}");
     let proxy = machine.address("absent").to_string();
     for (servers, exceptions, code) in [
-        (format!("db.test,{url}"), "", 0),
+        (format!("http://db.test:8080,{url}"), "", 0),
         (other.clone(), "fd00::/8, 0.0.0.0/8", 0),
-        (other.clone(), &other, 0),
+        (other.clone(), &host, 0),
         (other.clone(), "*", 0),
         (other.clone(), "0.0.0.0:1", 3),
     ] {
@@ -82,13 +83,15 @@ fn commands_and_edges_outlast_a_slow_name_server() {
         machine.file("shop.edge", &stdout(&invited));
 
         let token = "--token-file=data-hub/root-token";
+        let server = "--server=http://db.test:8080";
+        let both = "--server=http://down.test:1,http://db.test:8080";
         // The watch may connect only after the last write.
-        let watch = machine.spawn(["watch", "--after=start", "--server=db.test", token]);
+        let watch = machine.spawn(["watch", "--after=start", server, token]);
         let mut watch = Foreground::new(watch);
         let commands = [
-            machine.spawn(["get", "app/a", "--server=db.test", token]),
-            machine.spawn(["get", "app/a", "--server=down.test:1,db.test", token]),
-            machine.spawn(["env", "app", "--once", "--server=db.test", token, "--", "true"]),
+            machine.spawn(["get", "app/a", server, token]),
+            machine.spawn(["get", "app/a", both, token]),
+            machine.spawn(["env", "app", "--once", server, token, "--", "true"]),
             machine.spawn(["edge", "join", "shop.edge", "shop"]),
         ];
         for command in commands {

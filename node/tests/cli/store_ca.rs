@@ -84,7 +84,7 @@ fn tokens_and_values_cross_the_network_only_encrypted() {
         hub.machine.run(["cluster", "invite", "hub", "--address", ADDRESS, "--yes"]);
         let refusal = stderr(&hub.get(PLAIN).failure());
         assert!(refusal.contains("https://") && refusal.contains("`kvs ca`"), "{refusal}");
-        for server in [SECURE, "http://127.0.0.1:8080"] {
+        for server in [SECURE, ADDRESS, "http://127.0.0.1:8080"] {
             assert_eq!(stdout(&hub.get(server).success()), "1\n");
         }
         let (invitation, _) = hub.enrol(&[]);

@@ -3,7 +3,7 @@
 import contextlib
 import re
 import ssl
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Protocol
 
 from ._descriptor import Socket
@@ -11,6 +11,10 @@ from ._fork import guard
 from ._io import READ_SIZE, Io
 
 _CERTIFICATE_ALERT = re.compile("ALERT_.*(CERTIFICATE|UNKNOWN_CA|ACCESS_DENIED|DECRYPT_ERROR)")
+# OpenSSL's reasons for a response that is not TLS, which depend on its version.
+_NOT_TLS = ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE", "PACKET_LENGTH_TOO_LONG")
+# OpenSSL's codes for a wrong signature, and for a chain that leads to no trusted authority.
+_UNKNOWN_AUTHORITY = (7, 18, 19, 20, 21)
 
 
 class CertificateRefusedError(OSError):
@@ -93,6 +97,20 @@ def relaxed(context: ssl.SSLContext) -> ssl.SSLContext:
     """By default, Python refuses authorities that other clients accept, such as that of a plain `openssl req -x509`."""
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     return context
+
+
+@contextlib.contextmanager
+def advising() -> Iterator[None]:
+    """Adds the remedy to a failed handshake with a node."""
+    try:
+        yield
+    except ssl.SSLError as error:
+        if error.reason in _NOT_TLS:
+            advice = "if it is a node of 0.5 or allows plain HTTP, begin its address with http://"
+            error.strerror = f"the server does not use TLS; {advice}"
+        elif isinstance(error, ssl.SSLCertVerificationError) and error.verify_code in _UNKNOWN_AUTHORITY:
+            error.strerror = f"{error}; name the file of its CA in KVS_CA (on a node, `kvs ca` prints the store's CA)"
+        raise
 
 
 def _refusal(reason: str) -> str:

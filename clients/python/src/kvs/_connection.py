@@ -16,7 +16,7 @@ import h11
 import httpx
 
 from . import _tunnel
-from ._channel import CertificateRefusedError, Channel, Tcp, Tls, relaxed
+from ._channel import CertificateRefusedError, Channel, Tcp, Tls, advising, relaxed
 from ._errors import KvsError, NetworkError
 from ._http import Http
 from ._io import Io
@@ -109,9 +109,9 @@ class Connection:
         else:
             self._is_forwarded = bool(proxy)
         if server.scheme == "https":
-            channel = await Tls(channel, cast("ssl.SSLContext", self.network.tls), endpoint(server)[0]).shake_hands(
-                deadline
-            )
+            tls = Tls(channel, cast("ssl.SSLContext", self.network.tls), endpoint(server)[0])
+            with advising():
+                channel = await tls.shake_hands(deadline)
         return channel
 
     async def _connect(self, hop: Endpoint, deadline: float) -> Tcp:

@@ -1,6 +1,7 @@
 """The settings of a client: from arguments, environment variables or a mounted Secret."""
 
 import contextlib
+import ipaddress
 import os
 import re
 import ssl
@@ -41,7 +42,8 @@ class Connector:
     def __init__(self, servers: Servers, settings: Settings) -> None:
         secret, cert = Secret(), settings.get("cert") or os.getenv("KVS_CERT")
         ca, servers = settings.get("ca") or os.getenv("KVS_CA"), servers or os.getenv("KVS_SERVER")
-        self._named = base_urls(servers) if servers else []
+        # Each named server, and whether it was written with a scheme.
+        self._named = [(_base_url(server), "://" in server) for server in _split(servers)] if servers else []
         # The addresses that the Secret came with: its own, or else those in KVS_SERVER.
         self._addresses, self._token = Setting("address", _parse_servers), Setting("token", _parse_token)
         # A server that is named apart from the Secret may have a public certificate.
@@ -61,9 +63,8 @@ class Connector:
 
     @property
     def urls(self) -> list[str]:
-        """A named server gets TLS if the Secret has it so, which keeps the token from going out in clear."""
         addresses = self._addresses.value or []
-        named = [_with_tls(url) if _with_tls(url) in addresses else url for url in self._named]
+        named = [_resolve(url, addresses, has_scheme=has_scheme) for url, has_scheme in self._named]
         return named or addresses or ["http://127.0.0.1:8080"]
 
     @property
@@ -128,11 +129,15 @@ class Connector:
 
 
 def base_urls(servers: str | Sequence[str]) -> list[str]:
+    return [_base_url(server) for server in _split(servers)]
+
+
+def _split(servers: str | Sequence[str]) -> list[str]:
     listed = servers.split(",") if isinstance(servers, str) else list(servers)
     # No address has this sign. What precedes it may be a password, even across commas.
     if "@" in (text := ",".join(listed)):
         listed = [f"***@{text.rpartition('@')[2].partition(',')[0]}"]
-    return [_base_url(server.strip()) for server in listed]
+    return [server.strip() for server in listed]
 
 
 def _base_url(server: str) -> str:
@@ -140,8 +145,28 @@ def _base_url(server: str) -> str:
         url = urlsplit(server if "://" in server else f"http://{server}")
         if url.scheme in ("http", "https") and url.hostname and not re.search(r"^unix:|[?#@\s]", server):
             port = "" if url.port or "://" in server else ":8080"
-            return f"{url.scheme}://{url.netloc}{port}{url.path.rstrip('/')}"
+            # A node can refuse plain HTTP only after the token has crossed the network.
+            scheme = url.scheme if "://" in server or _is_loopback(url.hostname) else "https"
+            return f"{scheme}://{url.netloc}{port}{url.path.rstrip('/')}"
     raise KvsError(f"{server!r} is not an address such as db1:8080 or https://db1")
+
+
+def _is_loopback(host: str) -> bool:
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
+
+
+def _resolve(url: str, addresses: list[str], *, has_scheme: bool) -> str:
+    """A named server gets TLS if the Secret has it so, which keeps the token from going out in clear.
+
+    One without a scheme also follows the Secret to plain HTTP.
+    """
+    if _with_tls(url) in addresses:
+        return _with_tls(url)
+    plain = f"http://{url.partition('://')[2]}"
+    return plain if not has_scheme and plain in addresses else url
 
 
 def _with_tls(url: str) -> str:
@@ -150,7 +175,7 @@ def _with_tls(url: str) -> str:
 
 def _parse_servers(text: str, _: File | None) -> list[str]:
     text = ",".join(line.strip().removesuffix(",") for line in text.splitlines() if line.strip())
-    # The beginning of a half-written `https://db` would pass for the name of a host without TLS.
+    # The beginning of a half-written `https://db` would pass for the name of a host.
     if any(scheme.startswith(server.strip()) for server in text.split(",") for scheme in ("http://", "https://")):
         raise ValueError("has no complete address")
     try:

@@ -7,6 +7,9 @@ import { within } from "../time.js";
 import type { Endpoint, HttpProxy } from "./proxies.js";
 import type { Resolver } from "./resolver.js";
 
+const NOT_TLS = /^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG|RECORD_LAYER_FAILURE)$/;
+const UNKNOWN_AUTHORITY = /SELF_SIGNED|UNABLE_TO_GET_ISSUER|UNABLE_TO_VERIFY_LEAF|CERT_SIGNATURE_FAILURE/;
+
 /** Opens connections, directly or through a proxy. A socket that it does not return is closed. */
 export class Connector {
   #context: SecureContext | undefined;
@@ -26,7 +29,9 @@ export class Connector {
     if (!target.isTls) return socket;
     if (proxy) await tunnel(socket, target, proxy, signal);
     this.#context ??= tls.createSecureContext(this.certificates);
-    return this.#secure(socket, target, this.#context, signal);
+    return this.#secure(socket, target, this.#context, signal).catch((error) => {
+      throw signal.aborted ? error : withAdvice(error);
+    });
   }
 
   async #dial({ host, port }: Endpoint, signal: AbortSignal): Promise<Socket> {
@@ -58,6 +63,17 @@ export class Connector {
     await within(FIRST_PATIENCE, signal, (s) => finish(socket, "secureConnect", s));
     return socket;
   }
+}
+
+/** Adds the remedy to a failed handshake with a node. */
+function withAdvice(error: NodeJS.ErrnoException): Error {
+  if (NOT_TLS.test(String(error.code))) {
+    const advice = "if it is a node of 0.5 or allows plain HTTP, begin its address with http://";
+    error.message = `the server does not use TLS; ${advice}`;
+  } else if (UNKNOWN_AUTHORITY.test(String(error.code))) {
+    error.message += "; name the file of its CA in KVS_CA (on a node, `kvs ca` prints the store's CA)";
+  }
+  return error;
 }
 
 /** Only the signal limits this step, since the proxy may need a slow lookup of its own. */

@@ -28,7 +28,7 @@ final class Addresses {
     /** Parses a file, in which line breaks also separate addresses. The message of a failure continues the name of the file. */
     static List<URI> parseFile(String text) {
         String list = LINE_BREAK.matcher(text).replaceAll(",");
-        // The beginning of a half-written `https://db` would pass for the name of a host without TLS.
+        // The beginning of a half-written `https://db` would pass for the name of a host.
         if (Arrays.stream(list.split(",", -1)).map(String::strip)
                 .anyMatch(server -> "http://".startsWith(server) || "https://".startsWith(server))) {
             throw new KvsException("has no complete address");
@@ -42,6 +42,21 @@ final class Addresses {
 
     static URI withTls(URI server) {
         return URI.create("https:" + server.getRawSchemeSpecificPart());
+    }
+
+    /**
+     * The servers of a valid list. Each gets TLS if the Secret has it so, which keeps the token from going out in clear. One without a
+     * scheme also follows the Secret to plain HTTP.
+     */
+    static List<URI> resolve(String list, List<URI> ofSecret) {
+        return Arrays.stream(list.split(",")).map(String::strip).map(text -> {
+            URI server = parse(text);
+            URI plain = URI.create("http:" + server.getRawSchemeSpecificPart());
+            if (ofSecret.contains(withTls(server))) {
+                return withTls(server);
+            }
+            return !text.contains("://") && ofSecret.contains(plain) ? plain : server;
+        }).toList();
     }
 
     static int port(URI server) {
@@ -58,7 +73,9 @@ final class Addresses {
                 throw invalid(server);
             }
             String port = uri.getPort() >= 0 ? ":" + uri.getPort() : hasScheme ? "" : ":8080";
-            return new URI(scheme + "://" + uri.getHost() + port + uri.getRawPath().replaceFirst("/+$", ""));
+            var base = new URI(scheme + "://" + uri.getHost() + port + uri.getRawPath().replaceFirst("/+$", ""));
+            // A node can refuse plain HTTP only after the token has crossed the network.
+            return hasScheme || Proxies.isLoopback(base) ? base : withTls(base);
         } catch (URISyntaxException e) {
             throw invalid(server);
         }

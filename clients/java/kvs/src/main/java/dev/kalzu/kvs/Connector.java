@@ -38,8 +38,8 @@ final class Connector {
     private final UnaryOperator<String> environment;
     private final Path secretFolder;
     private final boolean isSecretMounted;
-    // The servers that the program or KVS_SERVER names, which may be none.
-    private final List<URI> named;
+    // The servers that the program or KVS_SERVER names, as they were written. The list is valid or empty.
+    private final String named;
     private final boolean limitsToken;
     private final boolean trustsSystem;
     // The addresses that the Secret came with: its own, or else those in KVS_SERVER, or else null.
@@ -57,7 +57,8 @@ final class Connector {
         this.secretFolder = Path.of(variable("KVS_SECRET_DIR").orElse("/var/run/kvs"));
         this.isSecretMounted = SECRET_VARIABLES.keySet().stream().anyMatch(entry -> Files.exists(secretFolder.resolve(entry)));
         Optional<String> list = givenServers.isEmpty() ? variable("KVS_SERVER") : Optional.of(givenServers);
-        this.named = list.map(Addresses::parseList).orElse(List.of());
+        list.ifPresent(Addresses::parseList);
+        this.named = list.orElse("");
         this.limitsToken = Stream.of("KVS_TOKEN", "KVS_TOKEN_FILE", "KVS_CERT").map(environment).allMatch(String::isEmpty);
         // A server that is named apart from the Secret may have a public certificate.
         this.trustsSystem = list.isPresent() && variable("KVS_CA").isEmpty();
@@ -88,12 +89,11 @@ final class Connector {
         return variable("KVS_INSTANCE");
     }
 
-    /** A named server gets TLS if the Secret has it so, which keeps the token from going out in clear. */
     private List<URI> servers(List<URI> ofSecret) {
         if (named.isEmpty()) {
             return ofSecret.isEmpty() ? DEFAULT_SERVERS : ofSecret;
         }
-        return named.stream().map(server -> ofSecret.contains(Addresses.withTls(server)) ? Addresses.withTls(server) : server).toList();
+        return Addresses.resolve(named, ofSecret);
     }
 
     private void openToken() {

@@ -81,7 +81,8 @@ public final class Kvs implements Source {
          * Replaces {@code KVS_SERVER}. A subscriber goes on to the next address when one fails. The token of the Secret is sent only
          * to the addresses that it came with.
          *
-         * @param addresses addresses of one cluster, such as {@code db1:8080} or {@code https://db1}; each may be a list with commas
+         * @param addresses addresses of one cluster, such as {@code db1:8080} or {@code https://db1}; each may be a list with commas.
+         *     One without a scheme uses TLS, except on loopback.
          * @return this builder
          */
         public Builder servers(String... addresses) {

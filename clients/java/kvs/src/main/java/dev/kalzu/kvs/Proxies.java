@@ -88,11 +88,16 @@ final class Proxies {
         return environment.apply(upperCase).isEmpty() ? lowerCase : upperCase;
     }
 
-    private boolean isExempt(URI server) {
+    static boolean isLoopback(URI server) {
         String host = server.getHost().toLowerCase(Locale.ROOT);
-        if ("localhost".equals(host) || address(host).filter(InetAddress::isLoopbackAddress).isPresent()) {
+        return "localhost".equals(host) || address(host).filter(InetAddress::isLoopbackAddress).isPresent();
+    }
+
+    private boolean isExempt(URI server) {
+        if (isLoopback(server)) {
             return true;
         }
+        String host = server.getHost().toLowerCase(Locale.ROOT);
         String entries = environment.apply(spelling("no_proxy")).toLowerCase(Locale.ROOT);
         return Arrays.stream(entries.split(",")).anyMatch(entry -> exempts(entry.strip(), host, Addresses.port(server)));
     }

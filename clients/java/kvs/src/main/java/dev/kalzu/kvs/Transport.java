@@ -5,7 +5,11 @@ import java.net.URI;
 import java.net.http.HttpClient;
 import java.net.http.HttpRequest;
 import java.net.http.HttpResponse;
+import java.security.cert.CertPathBuilderException;
+import java.security.cert.CertPathValidatorException;
+import java.security.cert.CertPathValidatorException.BasicReason;
 import java.security.cert.CertificateException;
+import java.security.cert.PKIXReason;
 import java.time.Duration;
 import java.util.Map;
 import java.util.Optional;
@@ -22,6 +26,9 @@ final class Transport {
     // The setting is the application's to change, since it applies to all HTTP clients of the JVM.
     private static final String TUNNEL_ADVICE =
             "the proxy requires a valid password, which Java sends for HTTPS only with -Djdk.http.auth.tunneling.disabledSchemes=";
+    private static final String PLAIN_ADVICE =
+            "the server does not use TLS; if it is a node of 0.5 or allows plain HTTP, begin its address with http://";
+    private static final String AUTHORITY_ADVICE = "name the file of its CA in KVS_CA (on a node, `kvs ca` prints the store's CA)";
     // The alerts with which a node refuses a client certificate. Only their text distinguishes them.
     private static final Pattern REFUSING_ALERT = Pattern.compile("Received fatal alert: (\\w*certificate\\w*|unknown_ca|decrypt_error)");
 
@@ -121,12 +128,22 @@ final class Transport {
                 return new Failure(Failure.Kind.CERTIFICATE_REFUSED, context + "the node refuses the client certificate, or requires one");
             }
             if (cause instanceof CertificateException) {
-                return new Failure(Failure.Kind.UNTRUSTED, context + "its certificate is not trusted: " + cause.getMessage());
+                String advice = hasUnknownAuthority(cause) ? "; " + AUTHORITY_ADVICE : "";
+                return new Failure(Failure.Kind.UNTRUSTED, context + "its certificate is not trusted: " + cause.getMessage() + advice);
+            }
+            if (cause.getMessage().contains("plaintext connection")) {
+                return new Failure(Failure.Kind.OUTAGE, context + PLAIN_ADVICE);
             }
             message = cause.getMessage();
         }
         // The client quotes what it cannot parse, which may be a part of a value.
         return new Failure(Failure.Kind.OUTAGE, context + message.replaceFirst("(?s):? ?\".*", ""));
+    }
+
+    /** A renewed authority often has the name of the old one, and then only the signature is wrong. */
+    private static boolean hasUnknownAuthority(Throwable refusal) {
+        return refusal.getCause() instanceof CertPathBuilderException || refusal.getCause() instanceof CertPathValidatorException invalid
+                && (invalid.getReason() == PKIXReason.NO_TRUST_ANCHOR || invalid.getReason() == BasicReason.INVALID_SIGNATURE);
     }
 
     /** Returns the client for one request, after which the caller closes it. */

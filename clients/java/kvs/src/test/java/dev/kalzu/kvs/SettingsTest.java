@@ -25,7 +25,16 @@ class SettingsTest {
     private Path folder;
 
     @ParameterizedTest
-    @CsvSource({"db1, http://db1:8080", "db1:1, http://db1:1", "HTTPS://db1/kvs//, https://db1/kvs", "[::1], http://[::1]:8080"})
+    @CsvSource(textBlock = """
+            db1,               https://db1:8080
+            10.0.0.1:1,        https://10.0.0.1:1
+            localhost.test,    https://localhost.test:8080
+            HTTPS://db1/kvs//, https://db1/kvs
+            http://db1,        http://db1
+            [::1],             http://[::1]:8080
+            LocalHost:1,       http://localhost:1
+            127.9.0.1,         http://127.9.0.1:8080
+            """)
     void completesAddresses(String text, URI expected) {
         assertEquals(List.of(expected, expected), Addresses.parseList(text + ", " + text));
     }
