@@ -161,6 +161,12 @@ pub(super) async fn within<T>(
     tokio::time::timeout(limit, step).await.map_err(silent)?
 }
 
+/// The error with its causes, and with the remedy if it is a fault of TLS.
+pub(super) fn explained(error: &ClientError) -> String {
+    let remedy = error.tls_fault().map(|fault| format!("; {}", fault.remedy("KVS_CA")));
+    with_causes(error) + &remedy.unwrap_or_default()
+}
+
 pub(super) fn unavailable(detail: String) -> ClientError {
     problem(UNAVAILABLE, 503, "No node could serve the request", detail)
 }

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use kvs_types::causes::with_causes;
 use kvs_types::secret;
 
+use crate::client::retry::explained;
 use crate::{ClientError, DecodeError, ErrorClass};
 
 /// Why [`Client::bind`](crate::Client::bind) has failed, or why a [`Bound`](crate::Bound) value is not current.
@@ -62,7 +62,7 @@ impl From<ClientError> for BindError {
     fn from(error: ClientError) -> Self {
         match error.class() {
             ErrorClass::Refused => Self::Refused(Arc::new(error)),
-            _ => Self::Unavailable(with_causes(&error)),
+            _ => Self::Unavailable(explained(&error)),
         }
     }
 }

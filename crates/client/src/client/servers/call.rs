@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use kvs_types::causes::with_causes;
 use percent_encoding::percent_decode_str;
 use reqwest::header::{ACCEPT, HeaderValue};
 use reqwest::{Method, Request, Response, ResponseBuilderExt as _, StatusCode};
@@ -102,7 +101,7 @@ impl<'a> Call<'a> {
                 return Err(match last_problem {
                     _ if self.may_be_applied => retry::outcome_unknown(&error),
                     Some(problem) => ClientError::Problem(Box::new(problem)),
-                    None => retry::unavailable(with_causes(&error)),
+                    None => retry::unavailable(retry::explained(&error)),
                 });
             }
         }
