@@ -5,7 +5,7 @@ mod advice;
 use std::time::{Duration, Instant};
 
 use kvs_client::transport::{Proxies, Tls, Transport, Trust};
-use kvs_client::{Client, ClientError, ErrorClass, ErrorCode};
+use kvs_client::{Client, ClientError, ErrorClass, ErrorCode, with_scheme};
 use kvs_core::causes::with_root_cause;
 use kvs_core::cursor_key::CursorKey;
 use kvs_edge::invitation::Invitation;
@@ -140,6 +140,22 @@ impl HubConnection {
             Ok(_) | Err(Fault::WritesLost) => Ok(()),
             Err(fault) => Err(fault),
         }
+    }
+
+    /// Fails if the hub refuses plain HTTP at one of its addresses. It is asked without credentials, since those would have
+    /// crossed the network by the time of the refusal.
+    pub(super) async fn check_encryption(&self) -> Result<(), Fault> {
+        let needs_tls = |address: &str| with_scheme(address).starts_with("https:");
+        let is_exposed = |url: &&String| url.strip_prefix("http://").is_some_and(needs_tls);
+        for url in self.invitation.hub.iter().filter(is_exposed) {
+            let client = Client::with_transport(url, None, self.http.clone());
+            if let Err(error) = client.map_err(|error| fault(&error))?.sign_ins().await
+                && error.code() == Some(ErrorCode::TlsRequired)
+            {
+                return Err(Adviser::new(&self.invitation, self.is_on_trial).fault(&error));
+            }
+        }
+        Ok(())
     }
 
     /// For an enrolment file without a secret: asks whether a device of its name could enrol.

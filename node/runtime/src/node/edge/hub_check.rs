@@ -31,6 +31,7 @@ impl HubCheck {
 
 async fn ask_hub(invitation: &Invitation, is_known: bool) -> Result<(), Fault> {
     let mut hub = HubConnection::new(invitation, &OwnMirror::default())?;
+    hub.check_encryption().await?;
     if invitation.enrolment.is_some() {
         // Only the mirror can prove that the name is its own.
         return if is_known { Ok(()) } else { hub.check_enrolment().await };
