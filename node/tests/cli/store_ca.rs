@@ -2,7 +2,10 @@
 //! [`ADDRESS`] come from that address too, and so not from loopback.
 
 use std::fs::{self, File};
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
 use std::process::Command;
+use std::time::Duration;
 
 use kvs_testing::releases;
 
@@ -70,7 +73,12 @@ impl Hub {
         let has_moved =
             || stdout(&self.shop.kvs(["edge", "status", "--json"]).assert()).contains(SECURE);
         wait::block_until("the edge uses TLS", has_moved);
+        let mut open = TcpStream::connect((ADDRESS, 8080)).unwrap();
+        open.set_read_timeout(Some(Duration::from_mins(1))).unwrap();
+        open.write_all(b"GET /members/ HTTP/1.1\r\nhost: hub\r\n\r\n").unwrap();
+        open.read_exact(&mut [0]).unwrap();
         self.allow_plain_http(false);
+        open.read_to_end(&mut Vec::new()).expect("the node closes its plain connections");
         self.machine.run(["put", KEY, "2"]);
         self.shop.wait_for(edge, KEY, "2");
     }
@@ -101,6 +109,32 @@ fn tokens_and_values_cross_the_network_only_encrypted() {
         one_line(&hub.get(SECURE).code(3), ["not signed by a trusted authority"]);
         hub.machine.file("ca.crt", &new);
         hub.get(SECURE).success();
+    });
+}
+
+#[test]
+#[ignore = "needs a network namespace: root, or unprivileged user namespaces"]
+fn a_join_sends_no_token_to_a_hub_that_refuses_plain_http() {
+    with_network(|hub| {
+        hub.start("bind_address: 0.0.0.0\nclustering_enabled: false");
+        let relay = TcpListener::bind((ADDRESS, 8082)).unwrap();
+        let address = format!("http://{ADDRESS}:8082");
+        let invitation =
+            hub.machine.run(["edge", "invite", "shop", "--pull", "a", "--hub", &address]);
+        hub.shop.file("shop.edge", &invitation);
+        hub.shop.start_with("shop", "port: 8081");
+        let first_request = std::thread::spawn(move || {
+            let (mut edge, _) = relay.accept().unwrap();
+            let lines = BufReader::new(&edge).lines().map(Result::unwrap);
+            let head = Vec::from_iter(lines.take_while(|line| !line.is_empty())).join("\r\n");
+            assert!(!head.to_lowercase().contains("authorization"), "{head}");
+            let mut node = TcpStream::connect((ADDRESS, 8080)).unwrap();
+            write!(node, "{head}\r\nconnection: close\r\n\r\n").unwrap();
+            std::io::copy(&mut node, &mut edge).unwrap();
+        });
+        let joined = hub.shop.kvs(["edge", "join", "shop.edge", "shop"]).assert();
+        first_request.join().unwrap();
+        one_line(&joined.code(1), ["refuses plain HTTP", "nothing was changed"]);
     });
 }
 

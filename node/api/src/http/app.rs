@@ -7,6 +7,7 @@ use http::HeaderMap;
 use kvs_config::{Network, Settings};
 use kvs_runtime::database::Database;
 use kvs_runtime::node::Node;
+use kvs_runtime::node::plain_http::PlainConnection;
 use kvs_storage::caller::Certificate;
 
 use super::request::client_address::{Transport, forwarded_for};
@@ -62,8 +63,8 @@ pub struct App {
     pub(crate) transport: Transport,
     /// Whether the connection comes from a trusted proxy.
     behind_proxy: bool,
-    /// The other machine from which the connection comes, if it has no TLS.
-    pub(crate) plain_from: Option<IpAddr>,
+    /// The connection, if it comes from another machine and has no TLS.
+    pub(crate) plain: Option<Arc<PlainConnection>>,
     pub(crate) certificate: Option<Arc<Certificate>>,
 }
 
@@ -77,7 +78,7 @@ impl App {
     /// For owners of the state that must not keep the node alive.
     pub(crate) fn with_state(node: Arc<Node>, shared: Arc<SharedState>) -> Self {
         let transport = Transport::Network(ClientAddress::default());
-        Self { node, shared, transport, behind_proxy: false, plain_from: None, certificate: None }
+        Self { node, shared, transport, behind_proxy: false, plain: None, certificate: None }
     }
 
     /// Sets the address that the server listens on.
@@ -97,7 +98,7 @@ impl App {
     /// The API for a connection without TLS from `address`, which is another machine.
     #[must_use]
     pub fn in_plain_http_from(self, address: IpAddr) -> Self {
-        Self { plain_from: Some(address), ..self }
+        Self { plain: Some(Arc::new(PlainConnection::new(address))), ..self }
     }
 
     /// The API for a client with this certificate.

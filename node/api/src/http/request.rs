@@ -74,7 +74,7 @@ async fn handle(app: App, head: Parts, body: &mut Body, exchange: &mut Exchange)
     // The route decides which of the following checks apply.
     let request = RoutedRequest::find_route(&app, &head, audit)?;
     // A token that has crossed the network unencrypted is not even looked at.
-    request.check_encryption(app.plain_from)?;
+    request.check_encryption(app.plain.as_deref())?;
     // Headers are limited before sessions and tokens in them are decoded.
     request.check_header_size()?;
     // The session may name changes of accounts, which authentication has to wait for.

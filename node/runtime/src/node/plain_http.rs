@@ -1,15 +1,20 @@
 //! Whether other machines may use plain HTTP, in which tokens and values cross the network unencrypted.
 
 use std::net::IpAddr;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{PoisonError, RwLock};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use kvs_config::Settings;
 use kvs_storage::local;
 use kvs_storage::store::{Store, StoreError};
 use kvs_system::log_throttle::LogThrottle;
+use tokio::sync::watch;
+use tokio::time::timeout;
 
 use crate::node::Node;
+
+/// A subscriber makes hardly any request, so its open connection counts as one at this interval.
+const RECOUNT: Duration = Duration::from_secs(15);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Policy {
@@ -20,11 +25,25 @@ enum Policy {
     Inherited,
 }
 
+/// A connection without TLS from another machine.
+#[derive(Debug)]
+pub struct PlainConnection {
+    client: IpAddr,
+    /// Whether it has carried more than probes.
+    is_admitted: AtomicBool,
+}
+
+impl PlainConnection {
+    pub const fn new(client: IpAddr) -> Self {
+        Self { client, is_admitted: AtomicBool::new(false) }
+    }
+}
+
 #[derive(Debug, Default)]
 pub struct PlainHttp {
-    policy: RwLock<Policy>,
+    policy: watch::Sender<Policy>,
     admitted: AtomicU64,
-    log: LogThrottle<()>,
+    log: LogThrottle<Policy>,
 }
 
 impl Node {
@@ -40,26 +59,34 @@ impl PlainHttp {
             tracing::warn!(%error, "cannot read or note whether this node requires TLS");
             false
         });
-        *self.policy.write().unwrap_or_else(PoisonError::into_inner) =
-            match settings.allow_plain_http {
-                Some(true) => Policy::Allowed,
-                None if is_inherited => Policy::Inherited,
-                Some(false) | None => Policy::Refused,
-            };
+        self.policy.send_replace(match settings.allow_plain_http {
+            Some(true) => Policy::Allowed,
+            None if is_inherited => Policy::Inherited,
+            Some(false) | None => Policy::Refused,
+        });
     }
 
     /// Decides about a plain request from another machine. The log names the clients that have yet to move to TLS.
-    pub fn admits(&self, client: IpAddr) -> bool {
-        let policy = self.policy();
+    pub fn admits(&self, connection: &PlainConnection) -> bool {
+        let (policy, client) = (self.policy(), connection.client);
         if policy != Policy::Allowed
-            && let Some(withheld) = self.log.admit(())
+            && let Some(withheld) = self.log.admit(policy)
         {
             let outcome = if policy == Policy::Refused { "refused" } else { "accepted" };
             tracing::warn!(%client, withheld, "{outcome} plain HTTP from another machine");
         }
         let is_admitted = policy != Policy::Refused;
         self.admitted.fetch_add(is_admitted.into(), Ordering::Relaxed);
+        connection.is_admitted.fetch_or(is_admitted, Ordering::Relaxed);
         is_admitted
+    }
+
+    /// Returns once a connection has to be closed, since an open stream would go on carrying values unencrypted.
+    pub async fn until_refused(&self, connection: &PlainConnection) {
+        let mut policy = self.policy.subscribe();
+        while !connection.is_admitted.load(Ordering::Relaxed) || self.admits(connection) {
+            let _changed_or_due = timeout(RECOUNT, policy.changed()).await;
+        }
     }
 
     /// The number of requests that were admitted since the start.
@@ -72,7 +99,7 @@ impl PlainHttp {
     }
 
     fn policy(&self) -> Policy {
-        *self.policy.read().unwrap_or_else(PoisonError::into_inner)
+        *self.policy.borrow()
     }
 }
 
@@ -115,6 +142,23 @@ mod tests {
         local::open(&store, Path::new("memory"), UnixMillis(7)).unwrap();
         let policies = [None, Some(true), None].map(|allowed| policy(&open(allowed), &store));
         assert_eq!(policies, [Policy::Refused, Policy::Allowed, Policy::Refused]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_open_connection_is_counted_until_plain_http_is_refused_unless_it_only_probes() {
+        let (store, plain_http) = (MemoryStore::default(), PlainHttp::default());
+        plain_http.update(&open(Some(true)), &store);
+        let [stream, probe] = [1, 2].map(|host| PlainConnection::new([10, 0, 0, host].into()));
+        let mut closing = std::pin::pin!(plain_http.until_refused(&stream));
+        let mut probing = std::pin::pin!(plain_http.until_refused(&probe));
+        assert!(timeout(RECOUNT / 2, &mut closing).await.is_err());
+        assert!(plain_http.admits(&stream));
+        assert!(timeout(2 * RECOUNT, &mut closing).await.is_err());
+        assert_eq!(plain_http.admitted(), 3);
+
+        plain_http.update(&open(Some(false)), &store);
+        assert!(timeout(Duration::ZERO, closing).await.is_ok());
+        assert!(timeout(2 * RECOUNT, &mut probing).await.is_err());
     }
 
     #[test]

@@ -1,13 +1,12 @@
 //! The checks of a request before its body is read. `handle` in `request.rs` has their order.
 
-use std::net::IpAddr;
-
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
 use http::request::Parts;
 use kvs_core::session::Needed;
 use kvs_core::token::TokenError;
 use kvs_runtime::node::Node;
+use kvs_runtime::node::plain_http::PlainConnection;
 use kvs_storage::caller::Caller;
 
 use super::audit_context::AuditContext;
@@ -46,11 +45,11 @@ impl<'a> RoutedRequest<'a> {
     }
 
     /// Checks whether another machine may make this request over plain HTTP.
-    pub(super) fn check_encryption(&self, plain_from: Option<IpAddr>) -> Result<(), Problem> {
-        let Some(client) = plain_from else { return Ok(()) };
+    pub(super) fn check_encryption(&self, plain: Option<&PlainConnection>) -> Result<(), Problem> {
+        let Some(connection) = plain else { return Ok(()) };
         let is_harmless =
             self.route.allows_plain_http && !self.headers().contains_key(AUTHORIZATION);
-        if is_harmless || self.node.plain_http.admits(client) {
+        if is_harmless || self.node.plain_http.admits(connection) {
             return Ok(());
         }
         let authority = match self.node.database().settings().tls.cert_file {

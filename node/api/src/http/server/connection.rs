@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::TryFutureExt as _;
+use futures_util::future::OptionFuture;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper::{Request, Version};
@@ -162,7 +163,12 @@ async fn serve_client(
         Box::pin(serve_tls(acceptor, stream, address, connection)).await;
     } else {
         connection.requests = connection.requests.without_tls(address);
-        serve(connection.requests.socket(stream), connection).await;
+        let refusal = OptionFuture::from(connection.requests.until_refused().map(OnWake::new));
+        tokio::select! {
+            biased;
+            Some(()) = refusal => {}
+            () = serve(connection.requests.socket(stream), connection) => {}
+        }
     }
 }
 

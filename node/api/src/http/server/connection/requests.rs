@@ -69,6 +69,12 @@ impl Requests {
         Self::new(self.app.in_plain_http_from(client), self.unread)
     }
 
+    /// Returns once the connection has to be closed because it has no TLS. It is `None` if that cannot happen.
+    pub(super) fn until_refused(&self) -> Option<impl Future<Output = ()> + Send + use<>> {
+        let (connection, node) = (self.app.plain.clone()?, self.node().clone());
+        Some(async move { node.plain_http.until_refused(&connection).await })
+    }
+
     /// Handles a request. Writes are completed even if the client disconnects, in which case the connection drops the
     /// returned future, possibly before its first poll.
     pub(super) fn handle(
