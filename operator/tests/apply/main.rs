@@ -86,6 +86,11 @@ fn objects(server: &Server) -> BTreeMap<String, Value> {
         if object["metadata"]["name"] == "db-identity" {
             object["data"].take();
         }
+        // The CA follows from the secret, and the annotations from the CA and the time.
+        if object["metadata"]["name"] == "db-connection" {
+            assert!(object["data"]["ca.crt"].take().is_string());
+            object["metadata"]["annotations"].take();
+        }
     }
     objects
 }
