@@ -19,8 +19,8 @@ use kvs_system::log_throttle::LogThrottle;
 
 use super::{Applier, Arrival, Group, Outcome};
 use crate::audit_log::AuditEvent;
+use crate::erased as find;
 use crate::store::{Batch, Column, Flush, Store, StoreError, rows};
-use crate::{erased as find, records};
 
 /// The erasures of the store, and what is left to do for them.
 #[derive(Debug, Default)]
@@ -138,7 +138,9 @@ impl Applier {
     /// A value that cannot be read must not hold up the erasure.
     fn list_successor(&self, group: &mut Group<'_>, key: &Key) {
         let record = RecordId::value(key.clone());
-        if let Ok(Some((_, current))) = records::row(group.store, &record)
+        let row_key = record.encode();
+        if let Ok(Some(row)) = group.store.get(Column::Data, &row_key)
+            && let Ok((_, current)) = rows::decode(&row_key, row)
             && self.eraser.leaves(&record, &current.head())
         {
             group.outcome.successors.push((record.key, current));
