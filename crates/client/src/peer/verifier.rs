@@ -13,6 +13,7 @@ use rustls::{
 use webpki::{EndEntityCert, KeyUsage};
 
 use super::{PeerName, algorithms};
+use crate::STORE_CA_ORGANIZATION;
 
 /// A time at which all certificates of this program are valid.
 const ALWAYS: UnixTime = UnixTime::since_unix_epoch(Duration::from_secs(1_000_000_000));
@@ -144,6 +145,12 @@ impl ServerCertVerifier for Verifier {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
+        // An untrusted certificate would suggest another cluster file, although only the port is wrong.
+        let name = STORE_CA_ORGANIZATION.as_bytes();
+        let read = EndEntityCert::try_from(certificate).map_err(convert)?;
+        if read.issuer().windows(name.len()).any(|part| part == name) {
+            return Err(Error::General("it has the certificate of a client port".to_owned()));
+        }
         self.check(certificate, intermediates, KeyUsage::server_auth(), now)?;
         Ok(ServerCertVerified::assertion())
     }
