@@ -151,11 +151,13 @@ async fn serve_client(
     mut connection: Connection,
 ) {
     let mut first = [0];
+    let mut departure = connection.requests.node().database().admin().watch_departure();
     tokio::select! {
         biased;
         // Whatever has failed fails again in the first read.
         _received = stream.peek(&mut first) => {}
         () = connection.shutdown.cancelled() => return,
+        _departs = departure.changed() => return,
         () = tokio::time::sleep(connection.timeouts.idle) => return,
     }
     if first == [TLS_HANDSHAKE] {
