@@ -131,7 +131,7 @@ final class Transport {
                 String advice = hasUnknownAuthority(cause) ? "; " + AUTHORITY_ADVICE : "";
                 return new Failure(Failure.Kind.UNTRUSTED, context + "its certificate is not trusted: " + cause.getMessage() + advice);
             }
-            if (cause.getMessage().contains("plaintext connection")) {
+            if (String.valueOf(cause.getMessage()).contains("plaintext connection")) {
                 return new Failure(Failure.Kind.OUTAGE, context + PLAIN_ADVICE);
             }
             message = cause.getMessage();
@@ -142,8 +142,10 @@ final class Transport {
 
     /** A renewed authority often has the name of the old one, and then only the signature is wrong. */
     private static boolean hasUnknownAuthority(Throwable refusal) {
-        return refusal.getCause() instanceof CertPathBuilderException || refusal.getCause() instanceof CertPathValidatorException invalid
-                && (invalid.getReason() == PKIXReason.NO_TRUST_ANCHOR || invalid.getReason() == BasicReason.INVALID_SIGNATURE);
+        if (refusal.getCause() instanceof CertPathValidatorException invalid) {
+            return invalid.getReason() == PKIXReason.NO_TRUST_ANCHOR || invalid.getReason() == BasicReason.INVALID_SIGNATURE;
+        }
+        return refusal.getCause() instanceof CertPathBuilderException;
     }
 
     /** Returns the client for one request, after which the caller closes it. */
