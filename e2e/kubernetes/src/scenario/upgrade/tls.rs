@@ -10,11 +10,11 @@ use crate::scenario::rolling;
 use crate::testbed::Cluster;
 use crate::wait::until;
 
-/// Tells clients to use TLS, which restarts nothing.
+/// Tells clients to use TLS, which restarts nothing. The Secret gets a new token with its new address, but the application
+/// goes on with its first one, as a pod with `envFrom` does.
 pub(super) async fn offer(cluster: &Cluster) -> Result<(), Failure> {
     cluster.wait_for_condition("PlainHttp", "True", "", WITHIN).await?;
-    let (pods, token) = (cluster.uids().await?, delivered(cluster, "token").await?);
-    let url = delivered(cluster, "url").await?;
+    let (pods, url) = (cluster.uids().await?, delivered(cluster, "url").await?);
     expect(url == cluster.over_plain_http().url(), || format!("the upgrade has delivered {url}"))?;
     cluster.change_spec(json!({ "tls": { "mode": "Auto", "allowPlainHttp": true } })).await?;
     until("the Secret of the KvsUser has the URL for TLS", WITHIN, async || {
@@ -22,8 +22,7 @@ pub(super) async fn offer(cluster: &Cluster) -> Result<(), Failure> {
     })
     .await?;
     cluster.wait_until_settled(3, WITHIN).await?;
-    expect(cluster.uids().await? == pods, || "offering TLS has restarted pods".into())?;
-    expect(delivered(cluster, "token").await? == token, || "the token was replaced".into())
+    expect(cluster.uids().await? == pods, || "offering TLS has restarted pods".into())
 }
 
 /// Refuses plain HTTP, which restarts the pods once their clients have had the time to notice their new Secrets.
