@@ -252,11 +252,15 @@ fn describe(error: &(dyn Error + 'static)) -> String {
         ("key-absent" | "revision-absent", _) => "NotFound",
         ("condition-failed", _) => "ConditionFailed",
         (OUTCOME_UNKNOWN, _) => "OutcomeUnknown",
+        ("tls-required", _) => "Other",
         (_, Some(202)) => "Unacknowledged",
         (_, Some(401)) => "Unauthenticated",
         (_, Some(403)) => "Forbidden",
         (_, Some(429 | 503)) => "Unavailable",
         _ => "Other",
     };
-    format!("{kind} [{code}] {error} ({error:?})")
+    // The library offers the remedy apart from the message, since programs name their settings differently.
+    let fault = known.and_then(ClientError::tls_fault);
+    let remedy = fault.map_or_default(|fault| format!("; {}", fault.remedy("KVS_CA")));
+    format!("{kind} [{code}] {error}{remedy} ({error:?})")
 }
